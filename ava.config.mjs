@@ -1,13 +1,9 @@
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
-import { fillCache } from './packages/test-tools/strip-types.mjs'
 import { selectsFiles } from './scripts/test/arguments.mjs'
 import { filesOf, suites } from './scripts/test/suites/suites.mjs'
 import { isInScope, testFilesIn } from './scripts/test/suites/test-files.mjs'
-
-// Node 22.18 and later strip types by themselves, and warn about it.
-const stripsTypes = Boolean(process.features.typescript)
 
 /**
  * The order of the files. Files on real time wait much, so they run early, beside long files that only compute. The short
@@ -29,7 +25,7 @@ const isGate = process.env.TROUPE_TEST_GATE === '1'
 
 // V8 optimizes the functions of each thread again, which takes a third of the CPU time with its defaults. Here it starts later, most of
 // all in the short threads of the quick suite, and inlines less. It also collects less often. Threads accept no V8 options of their own.
-setFlagsFromString(`--interrupt-budget=${isSlow ? 130_000 : 700_000}`)
+setFlagsFromString(`--invocation-count-for-turbofan=${isSlow ? 6_000 : 30_000}`)
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=120')
 setFlagsFromString('--heap-growing-percent=200')
 
@@ -53,8 +49,6 @@ const usedSuites = suites
   .filter((suite) => (selectsFiles(argv) ? argv.includes(pathOf(suite)) : !isWatching))
   .filter((suite) => filesOf(suite).some((file) => isInScope(file, scope)))
 
-if (!selectsFiles(argv) && !stripsTypes) await fillCache(import.meta.dirname)
-
 export default {
   files: [
     'packages/*/src/**/*.test.ts',
@@ -66,20 +60,17 @@ export default {
     ...[...usedSuites.flatMap(filesOf), ...outOfScope].map((file) => `!${file}`),
   ],
   ...(isGate && { match: ['!*[release]*'] }),
-  extensions: { ts: 'module', mjs: true },
+  extensions: ['ts', 'mjs'],
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
   // More than cores, because files on real time wait much.
   concurrency: availableParallelism() + 2,
   // Packages resolve to their sources, so tests need no build.
-  nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
-  // Read by packages/test-tools/node-options.mjs and scripts/test/suites/suites.mjs.
-  environmentVariables: { TROUPE_STRIP_TYPES: '1', TROUPE_TEST_SCOPE: JSON.stringify(scope) },
-  // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
-  require: [
-    'scripts/test/setup.mjs',
-    ...(stripsTypes ? [] : ['packages/test-tools/register-strip-types.mjs']),
-    ...(process.env.TROUPE_TEST_COSTS ? ['packages/test-tools/costs.ts'] : []),
-  ].map((file) => fileURLToPath(new URL(file, import.meta.url))),
+  nodeArguments: ['--conditions=@troupe/source'],
+  // Read by scripts/test/suites/suites.mjs.
+  environmentVariables: { TROUPE_TEST_SCOPE: JSON.stringify(scope) },
+  require: ['scripts/test/setup.mjs', ...(process.env.TROUPE_TEST_COSTS ? ['packages/test-tools/costs.ts'] : [])].map(
+    (file) => fileURLToPath(new URL(file, import.meta.url)),
+  ),
   // AVA_PROCESSES=1: for a test that needs process.chdir or signals, which worker threads lack.
   workerThreads: process.env.AVA_PROCESSES !== '1',
   // Time without any test ending, in all files; generous, because CI machines stall.

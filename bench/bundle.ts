@@ -36,7 +36,7 @@ export async function bundle(entry: string, before?: string): Promise<Bundle> {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     conditions: ['@troupe/source'],
     external: ['nact', 'comedy', 'xstate', 'effect', 'ws', 'cbor-x', '@grpc/*', '@nats-io/*', 'redis', 'lmdb', 'pg'],
     // The metrics of `startNode` come from a CommonJS package, which requires Node's modules.

@@ -208,11 +208,9 @@ async function ran(t: ExecutionContext, file: string, ...args: string[]): Promis
   return (await run(process.execPath, [programs.path(file), ...args])).stdout
 }
 
-/** Runs an example with the loader that users get. */
+/** Runs an example as `npm run example` does. */
 const example = (name: string): Promise<{ readonly stdout: string }> =>
-  run(process.execPath, [fileURLToPath(new URL('../scripts/example.mjs', import.meta.url)), name], {
-    env: { ...process.env, TROUPE_STRIP_TYPES: '' },
-  })
+  run(process.execPath, [fileURLToPath(new URL('../scripts/example.mjs', import.meta.url)), name])
 
 slowTest('npm run example takes a path for the name of an example', async (t) => {
   t.is((await example('examples/hello.ts')).stdout, 'hello, the count is 42\n')

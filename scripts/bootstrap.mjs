@@ -18,7 +18,7 @@ function install() {
   const startedMs = Date.now()
   // --ignore-scripts, because `prepare` of the root runs this file: it would start itself.
   const command = `npx -y -p ${manifest.packageManager} -- pnpm install --frozen-lockfile --ignore-scripts`
-  // -p, because an outer `npx -p node@22` leaves its own package list in the environment, and this overrides it.
+  // -p, because an outer `npx -p node@26` leaves its own package list in the environment, and this overrides it.
   // One string and a shell: on Windows npx is a .cmd file, which Node starts in no other way. pnpm asks nothing with
   // CI=true and no stdin, not even whether it may replace a node_modules of npm's.
   const result = spawnSync(command, { cwd: root, shell: true, encoding: 'utf8', env: { ...process.env, CI: 'true' } })

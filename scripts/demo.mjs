@@ -29,7 +29,7 @@ await build({
   splitting: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   conditions: ['@troupe/source'],
   external: Object.keys({ ...dependencies, ...peerDependencies }),
   plugins: [{ name: 'source-urls', setup: ({ onLoad }) => onLoad({ filter: READERS }, withSourceUrl) }],

@@ -13,5 +13,4 @@ export const Hall = protocol<Hall>('hall')
 
 /** Messages of clients to the server that is written by hand. */
 export type Said =
-  | { readonly uid: string; readonly name: string; readonly version: number }
-  | { readonly screen: number }
+  { readonly uid: string; readonly name: string; readonly version: number } | { readonly screen: number }

@@ -119,7 +119,7 @@ async function failovers(connectionString: string, leaseMs: number): Promise<Rea
     const result = { failed: 0, longestMs: 0 }
     let isOver = false
     const caller = async (key: string): Promise<void> => {
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         isLast = isOver
         const startMs = performance.now()
         await counters

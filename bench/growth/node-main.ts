@@ -109,7 +109,7 @@ async function hotRate(data: 'rows' | 'entities', forMs: number): Promise<number
 
 /** Resolves when the process has used almost no CPU time for so long that its shards have split, and have taken their snapshots. */
 async function idle(): Promise<void> {
-  for (let seconds = 0; seconds < IDLE_SECONDS; ) {
+  for (let seconds = 0; seconds < IDLE_SECONDS;) {
     const before = process.cpuUsage()
     await sleep(1_000)
     const { user, system } = process.cpuUsage(before)

@@ -19,7 +19,7 @@ import type { Load, Program } from './process-main.ts'
 const PEERS = ['moleculer', 'grpc'] as const
 /** Further ways to run Troupe. */
 const SETUPS = ['actor', 'backups', 'colocated'] as const
-/** Later versions need Node 22. */
+/** The version of the figures in the manual. */
 const MOLECULER = { moleculer: '0.14.36' }
 const ROUND_MS = 500
 

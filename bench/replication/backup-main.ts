@@ -36,9 +36,7 @@ export interface Writes {
 }
 
 type Task =
-  | readonly ['backup' | 'restore', file: string]
-  | readonly ['begin', bytes: number]
-  | readonly ['end' | 'memory']
+  readonly ['backup' | 'restore', file: string] | readonly ['begin', bytes: number] | readonly ['end' | 'memory']
 
 const WRITES_PER_SECOND = 2_000
 const VALUE = 'x'.repeat(100)
@@ -58,7 +56,7 @@ async function member({ name, folder, port, seeds }: MemberOptions): Promise<voi
   const run = async (task: Task): Promise<number> => {
     if (task[0] === 'backup') await pipeline(data.backup(), createWriteStream(task[1]))
     else if (task[0] === 'restore') await data.restore(() => createReadStream(task[1]), PATIENT)
-    else if (task[0] === 'begin') for (let left = task[1]; left > 0; ) left -= (await halfRead.next()).value!.length
+    else if (task[0] === 'begin') for (let left = task[1]; left > 0;) left -= (await halfRead.next()).value!.length
     else if (task[0] === 'end') await halfRead.return()
     if (task[0] !== 'memory') return 0
     // The second collection finds the buffers of the first one freed.

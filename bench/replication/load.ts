@@ -44,7 +44,7 @@ export class Loader {
     const cpuBefore = process.cpuUsage()
     const startMs = performance.now()
     const work = async (): Promise<void> => {
-      for (let fromMs = startMs; fromMs < startMs + forMs; ) {
+      for (let fromMs = startMs; fromMs < startMs + forMs;) {
         await request()
         const nowMs = performance.now()
         timesMs.push(nowMs - fromMs)

@@ -52,7 +52,7 @@ async function perform({ kind, rows: count, lists = false, settles = false }: Wo
 
 /** Resolves when the process has used almost no CPU time for so long that its shards count as quiet. */
 async function idle(): Promise<void> {
-  for (let seconds = 0; seconds < IDLE_SECONDS; ) {
+  for (let seconds = 0; seconds < IDLE_SECONDS;) {
     const beforeMs = cpuMs()
     await sleep(1_000)
     seconds = cpuMs() - beforeMs < 50 ? seconds + 1 : 0

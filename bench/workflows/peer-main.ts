@@ -73,15 +73,6 @@ async function dbos(systemDatabaseUrl: string): Promise<Partial<Works>> {
 }
 
 async function restate(ingress: string, admin: string): Promise<Partial<Works>> {
-  // The SDK needs this function, which Node 20 lacks.
-  if (!('withResolvers' in Promise))
-    Object.assign(Promise, {
-      withResolvers() {
-        const settlers = {}
-        const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }))
-        return { promise, ...settlers }
-      },
-    })
   const sdk = load('@restatedev/restate-sdk') as Restate
   const steps = sdk.workflow({
     name: 'steps',

@@ -23,7 +23,6 @@ const PACKAGES: Readonly<Record<PeerName, Readonly<Record<string, string>>>> = {
   dbos: { '@dbos-inc/dbos-sdk': '5.3.0' },
   restate: { '@restatedev/restate-server': '1.7.12', '@restatedev/restate-sdk': '1.17.2' },
   bullmq: { bullmq: '6.7.6', ioredis: '6.1.0' },
-  // Later versions need Node 22.
   graphile: { 'graphile-worker': '0.17.3' },
 }
 /** Git ignores this folder. */

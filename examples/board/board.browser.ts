@@ -72,7 +72,6 @@ async function shows(page: Page, selector: string): Promise<void> {
     .locator(selector)
     .waitFor(PATIENCE)
     .catch(async () => {
-      // biome-ignore lint/performance/useDomNodeTextContent: the visible text
       throw new Error(`there is no ${selector} in time, the page shows:\n${await page.innerText('body')}`)
     })
 }

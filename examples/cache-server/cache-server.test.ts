@@ -16,7 +16,7 @@ import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-program
 import { freePort } from '@troupe/test-tools/free-port'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Redis } from 'ioredis'
 import { LEAST_BYTES, startCacheServer } from './cache-server.ts'
 import { Answer } from './clients/answer.ts'
@@ -623,10 +623,10 @@ function parsed(pieces: readonly string[]): { requests: Request[]; error: string
 
 const bytes = fc.string({ unit: fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)) })
 
-test('the parser returns requests of any bytes unchanged, however they are split', (t) => {
+test('the parser returns requests of any bytes unchanged, however they are split', async (t) => {
   const request = fc.array(bytes, { minLength: 1, maxLength: 12 })
   const cuts = fc.array(fc.nat(60), { maxLength: 20 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 5 }), cuts, (requests, lengths) => {
       let text = requests.map(requestBytes).join('')
       const pieces = lengths.map((length) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /**
  * Any character, as long as any other in UTF-8, and halves of surrogate pairs: the `unit` of `fc.string`. Its own `'binary'`

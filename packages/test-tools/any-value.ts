@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { anyKey } from './any-character.ts'
 
 /** Values of every kind that has a CBOR form, with `leaf` in arrays, objects, maps and sets, and by itself. */

@@ -30,7 +30,7 @@ export async function bundlePrograms(files: readonly string[]): Promise<Programs
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     conditions: ['@troupe/source'],
     external: ['lmdb'],
     // For what is bundled and no ES module.

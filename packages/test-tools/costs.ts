@@ -1,6 +1,6 @@
 /**
  * Records CPU time for `npm test -- --costs`, in the thread of each test file. scripts/test/costs.mjs sums up the records.
- * The figures come from Linux's /proc, because Node 20 reports neither those of a thread nor those of child processes.
+ * The figures come from Linux's /proc, because Node does not report those of child processes.
  */
 
 import type { ChildProcess } from 'node:child_process'

@@ -1,7 +1,7 @@
 // `npm run test:matrix`: the tests on every Node line we support, each fetched by npx and run from a fresh install.
 import { spawnSync } from 'node:child_process'
 
-const versions = ['20', '22', '24']
+const versions = ['26']
 const failed = []
 for (const version of versions) {
   console.log(`\nnode ${version}`)

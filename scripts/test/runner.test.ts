@@ -224,8 +224,7 @@ async function run(t, files, repeats, env = process.env) {
 function runConfigured(t, text, args) {
   const root = projectWithRunner(t)
   for (const file of TEST_FILES) mkdirSync(join(root, dirname(file)), { recursive: true })
-  for (const file of ['costs.ts', 'strip-types.mjs', 'register-strip-types.mjs'])
-    symlinkSync(new URL(`packages/test-tools/${file}`, ROOT), join(root, 'packages/test-tools', file))
+  symlinkSync(new URL('packages/test-tools/costs.ts', ROOT), join(root, 'packages/test-tools/costs.ts'))
   copyFileSync(new URL('ava.config.mjs', ROOT), join(root, 'ava.config.mjs'))
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
   writeFileSync(join(root, 'packages/core/src/a.test.ts'), text)

@@ -1,5 +1,5 @@
 // AVA requires this in the thread of each test file.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const hasFewRuns = process.env.TROUPE_TEST_SLOW !== '1' || process.env.TROUPE_TEST_GATE === '1'
 

@@ -47,7 +47,7 @@ ${start}(() => import(${JSON.stringify(path)}), ${JSON.stringify(constant)})`,
       bundle: true,
       format: 'esm',
       platform: 'node',
-      target: 'node20',
+      target: 'node26',
       sourcemap: true,
       conditions: ['@troupe/source'],
       // A scenario outside of this repository also imports its packages.

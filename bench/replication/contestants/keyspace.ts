@@ -37,7 +37,7 @@ export async function startKeyspace(folder: string, names: readonly string[]): P
     }),
   )
   const { system, rows } = await joined('client', 0, seeds, { holdsCopies: false })
-  for (let isReady = false; !isReady; ) {
+  for (let isReady = false; !isReady;) {
     const { missing, nodes } = await rows.status()
     isReady = (missing === 0 || names.length === 1) && nodes.length >= names.length
     await rows.put('ready', 'yes', { timeoutMs: 30_000 })

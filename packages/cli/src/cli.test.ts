@@ -613,10 +613,10 @@ async function createdProject(t: ExecutionContext, template: string): Promise<st
   return join(folder, 'My Shop')
 }
 
-/** `npm run check:install` runs such tests with tsx, as users do. */
+/** With tsx, as the scripts of the templates. Node itself strips no types below node_modules, where the project is. */
 function runTestsOf(project: string, names = ['unit', 'simulation']) {
   const files = names.map((name) => `test/${name}.test.ts`)
-  const options = [...nodeOptions, '--test', ...files]
+  const options = [...nodeOptions, '--import=tsx', '--test', '--test-reporter=tap', ...files]
   return spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })
 }
 

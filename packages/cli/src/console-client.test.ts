@@ -11,7 +11,7 @@ import { actor, alwaysResume, createSystem, protocol } from '@troupe/core'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entities, entity } from 'troupe/data'
 import { memoryNetwork } from 'troupe/transport-memory'
 import { eventData } from './commands/watch.ts'
@@ -63,7 +63,7 @@ test('the address of a console may be copied from a browser, and the token from 
   t.throws(() => consoleAddress({ url: 'a', token: '\uFFFD\uFFFDx' }, {}), { message: /save that file as UTF-8/ })
 })
 
-test('fuzz: any address and token make a valid request, or an error without a stack', (t) => {
+test('fuzz: any address and token make a valid request, or an error without a stack', async (t) => {
   const part = fc.constantFrom(
     ...'a1:/?#@%[]. "\\\n\u00e9\u20ac',
     'http://',
@@ -83,7 +83,7 @@ test('fuzz: any address and token make a valid request, or an error without a st
       if (!(error instanceof CommandError)) throw error
     }
   })
-  fc.assert(property, { seed: 29, numRuns: 2_000 })
+  await fc.assert(property, { seed: 29, numRuns: 2_000 })
 })
 
 test('a server that is not a console, or a proxy without one, is status 3', async (t) => {
@@ -132,7 +132,7 @@ test('a quiet stream outlives the limit of silence while its console answers /li
 test('fuzz: events are the same however their stream is cut into chunks', async (t) => {
   const data = fc.array(fc.constantFrom('a', ' ', ':', 'data:', '\u2028', '\u0085')).map((parts) => parts.join(''))
   const lineEnd = fc.constantFrom('\n', '\r\n', '\r')
-  const property = fc.asyncProperty(fc.array(data), lineEnd, fc.integer({ min: 1, max: 9 }), async (all, end, size) => {
+  const property = fc.property(fc.array(data), lineEnd, fc.integer({ min: 1, max: 9 }), async (all, end, size) => {
     const text = all
       .map((data) => `: alive\n\nretry: 1\nid: 7\ndata: ${data}\ndata: 2\n\n`.replaceAll('\n', end))
       .join('')

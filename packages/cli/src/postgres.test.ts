@@ -72,7 +72,10 @@ else
     const [project, server] = await Promise.all([createdProject(t), PostgresServer.start()])
     t.teardown(() => server.stop())
     const files = ['test/unit.test.ts', 'test/simulation.test.ts']
-    const tests = await promisify(execFile)(process.execPath, [...NODE, '--test', ...files], { cwd: project, env: {} })
+    const tests = await promisify(execFile)(process.execPath, [...NODE, '--test', '--test-reporter=tap', ...files], {
+      cwd: project,
+      env: {},
+    })
     t.regex(tests.stdout, /^# pass 2$/m)
 
     const doctor = async (url, ...more) =>

@@ -11,7 +11,7 @@ import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-program
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { BLOCK_BYTES, blockIdOf } from './model/block.ts'
 import { PackedSet, unpackIds } from './model/packed-ids.ts'
@@ -175,11 +175,11 @@ test('a replica is discarded unless it was uploaded since, and a rebuilt one has
   t.deepEqual([source.ids.size, await source.read(ID)], [0, undefined])
 })
 
-test('a packed set of ids behaves like a set', (t) => {
+test('a packed set of ids behaves like a set', async (t) => {
   const id = fc.constantFrom(
     ...Array.from({ length: 12 }, (_, i) => `${i < 9 ? '00' : 'ff'}${'0'.repeat(i)}`.padEnd(64, '1')),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), id), { maxLength: 60 }), (steps) => {
       const packed = new PackedSet()
       const set = new Set<string>()

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { RendezvousSharding } from '@troupe/strategies/sharding'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LivingStores } from './blocks/living-stores.ts'
 import { KEEP_MS, Promises } from './blocks/promises.ts'
 import { parseRange } from './gateway/file-requests.ts'
@@ -397,8 +397,8 @@ const inventories = fc
   .array(fc.uniqueArray(fc.constantFrom(...ids)), { minLength: nodes.length, maxLength: nodes.length })
   .map((held) => new Map(nodes.map((node, i) => [node, new Set(held[i])])))
 
-test('exactly one node copies a block with too few copies, to exactly the owners that lack it', (t) => {
-  fc.assert(
+test('exactly one node copies a block with too few copies, to exactly the owners that lack it', async (t) => {
+  await fc.assert(
     fc.property(inventories, (held) => {
       const plans = nodes.map((node) => planHealing(node, held, order))
       for (const id of ids) {
@@ -417,8 +417,8 @@ test('exactly one node copies a block with too few copies, to exactly the owners
   t.pass()
 })
 
-test('a copy is deleted only if all owners have the block, and never by an owner', (t) => {
-  fc.assert(
+test('a copy is deleted only if all owners have the block, and never by an owner', async (t) => {
+  await fc.assert(
     fc.property(inventories, fc.constantFrom(...nodes), (held, self) =>
       planHealing(self, held, order).extras.every(({ id, owners }) => {
         return !owners.includes(self) && owners.length === COPIES && owners.every((node) => held.get(node)!.has(id))
@@ -428,8 +428,8 @@ test('a copy is deleted only if all owners have the block, and never by an owner
   t.pass()
 })
 
-test('a node that must drop a copy later waits exactly while another one makes the missing copies', (t) => {
-  fc.assert(
+test('a node that must drop a copy later waits exactly while another one makes the missing copies', async (t) => {
+  await fc.assert(
     fc.property(inventories, fc.constantFrom(...nodes), (held, self) => {
       const later = [...held.get(self)!].filter((id) => {
         const ranked = order(id)
@@ -543,8 +543,8 @@ test('parseRange rejects a range behind the end, and ignores an invalid one', (t
   t.is(parseRange('bytes=0-', 0), 'unsatisfiable')
 })
 
-test('parseRange returns ranges within the file that are not empty', (t) => {
-  fc.assert(
+test('parseRange returns ranges within the file that are not empty', async (t) => {
+  await fc.assert(
     fc.property(fc.option(fc.nat()), fc.option(fc.nat()), fc.nat(1_000), (first, last, sizeBytes) => {
       const range = parseRange(`bytes=${first ?? ''}-${last ?? ''}`, sizeBytes)
       if (range === null || range === 'unsatisfiable') return true

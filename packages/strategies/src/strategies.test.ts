@@ -21,7 +21,7 @@ import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { balancer } from './balancing/balancer.ts'
 import { LeastConnections } from './balancing/index.ts'
 import { node } from './balancing/node.ts'
@@ -817,8 +817,8 @@ test('shardings and their routers reject missing and invalid arguments by name',
     t.throws(make, { instanceOf: InvalidOptionError, message: new RegExp(`option "${option}"`) })
 })
 
-test('rendezvous: a new shard takes its share of the keys, and no other key moves', (t) => {
-  fc.assert(
+test('rendezvous: a new shard takes its share of the keys, and no other key moves', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 12 }), fc.array(fc.string(), { maxLength: 200 }), (count, some) => {
       const before = new RendezvousSharding(ids(count))
       const after = new RendezvousSharding(ids(count + 1))
@@ -840,8 +840,8 @@ slowTest('rendezvous: 10 shards share 100,000 keys within 4 % of the average', (
   t.is(held.size, 10)
 })
 
-test('rendezvous: owners are distinct shards, and the second one owns the key when the first is removed', (t) => {
-  fc.assert(
+test('rendezvous: owners are distinct shards, and the second one owns the key when the first is removed', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 2, max: 9 }), fc.string(), (count, key) => {
       const sharding = new RendezvousSharding(ids(count))
       const owners = sharding.owners(key, 3)
@@ -868,8 +868,8 @@ const splits = fc
   )
   .map((points) => points.sort())
 
-test('range: the ranges cover each key once, and each key is in the range of its owner', (t) => {
-  fc.assert(
+test('range: the ranges cover each key once, and each key is in the range of its owner', async (t) => {
+  await fc.assert(
     fc.property(splits, text, (points, key) => {
       const sharding = RangeSharding.split(points, ids(points.length + 1))
       const all = sharding.ranges('', null)
@@ -881,8 +881,8 @@ test('range: the ranges cover each key once, and each key is in the range of its
   t.pass()
 })
 
-test('range: a scan covers exactly the shards that may have a key of it, in order', (t) => {
-  fc.assert(
+test('range: a scan covers exactly the shards that may have a key of it, in order', async (t) => {
+  await fc.assert(
     fc.property(splits, text, fc.option(text), fc.array(text, { maxLength: 40 }), (points, start, end, some) => {
       const sharding = RangeSharding.split(points, ids(points.length + 1))
       const ranges = sharding.ranges(start, end)

@@ -36,7 +36,6 @@ behaviourContract(test, 'actors over ports', async () => {
 test('a node in a thread stays connected while it blocks beyond its heartbeats, and its link ends when it exits', async (t) => {
   const program = `
     import { parentPort } from 'node:worker_threads'
-    if (!process.features.typescript) await import('${import.meta.resolve('@troupe/test-tools/register-strip-types')}')
     const { actor, createSystem } = await import('${import.meta.resolve('@troupe/core')}')
     const { portTransport } = await import('${import.meta.resolve('./port.ts')}')
     const transport = portTransport('port://thread', [parentPort])

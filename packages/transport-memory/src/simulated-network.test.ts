@@ -11,7 +11,7 @@ import {
 import { manualRuntime, transportContract } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { bridgeOf, type Direction, isolationOf, majoritiesRingOf, partitionOf } from './partition.ts'
 import { type LinkModel, simulatedNetwork } from './simulated.ts'
 import { Drive, type Ends, numbered, numbersOf, Stage } from './testing/stage.ts'
@@ -800,7 +800,7 @@ const step = fc.oneof(
 
 test('an ordered link delivers a prefix of the sent frames, and all of them unless it broke', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.nat(1_000), async (steps, seed) => {
+    fc.property(fc.array(step, { maxLength: 25 }), fc.nat(1_000), async (steps, seed) => {
       const stage = new Stage({ model: { ...LONG_TAIL, clogMs: 100 } }, seed)
       const ends = await stage.link()
       const sent = { near: 0, far: 0 }
@@ -836,7 +836,7 @@ test('an ordered link delivers a prefix of the sent frames, and all of them unle
 
 test('a datagram link delivers each frame as often as it was sent and duplicated, less the lost ones', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.nat(1_000), async (steps, seed) => {
+    fc.property(fc.array(step, { maxLength: 25 }), fc.nat(1_000), async (steps, seed) => {
       const model: LinkModel = { ...LONG_TAIL, kind: 'datagram', lossPerMillion: 100_000, duplicatePerMillion: 100_000 }
       const stage = new Stage({ model }, seed)
       const ends = await stage.link()

@@ -1,6 +1,6 @@
 // The drivers and ORMs of `npm run check:orms`. Each has:
 // - `section`: its heading in the guide, and `types`: the declarations of the names that its block uses
-// - `packages`: the versions to install. They run on Node 20
+// - `packages`: the versions to install
 // - `open`: connects, and returns those `names`, the `pool` that is no transaction, `migrate` and `close`
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -24,7 +24,7 @@ const VERSIONS = {
   vite: '8.4.6',
 }
 /** Their types meet those of the HTTP handler. */
-const FRAMEWORK_PACKAGES = 'hono@4.13.28 @hono/node-server@1.19.20 fastify@5.12.10 @types/node@20.19.25'
+const FRAMEWORK_PACKAGES = 'hono@5.0.9 @hono/node-server@2.2.0 fastify@5.12.10 @types/node@26.6.13'
 const TIMEOUT_MS = 300_000
 
 /** By the first cell of their row. */

@@ -90,7 +90,7 @@ class Drive {
       return [fields[4]!, fields[8]!]
     }
     // No power cut could leave a copy during which the kernel has written.
-    for (let isStill = false; !isStill; ) {
+    for (let isStill = false; !isStill;) {
       const before = activity()
       command('cp', '--sparse=always', this.#image, `${this.#image}.copy`)
       isStill = before[1] === '0' && before.join() === activity().join()

@@ -102,7 +102,7 @@ async function checkCounters(day: Day, services: Services): Promise<null> {
 
 async function namesOf({ counters }: Services, key: string): Promise<readonly string[]> {
   const names: string[] = []
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const rows = await counters.get(key).ask('names', after)
     if (rows.length === 0) return names
     names.push(...rows.map(({ value }) => value))

@@ -2,15 +2,7 @@
 import type { Action } from './program.ts'
 
 export type State =
-  | 'none'
-  | 'delayed'
-  | 'in line'
-  | 'running'
-  | 'blocked'
-  | 'failed'
-  | 'cancelled'
-  | 'completed'
-  | 'terminated'
+  'none' | 'delayed' | 'in line' | 'running' | 'blocked' | 'failed' | 'cancelled' | 'completed' | 'terminated'
 export type Event = Action | 'start' | 'replace'
 
 /**

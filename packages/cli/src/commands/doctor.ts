@@ -42,9 +42,8 @@ export async function doctor(options: DoctorOptions, terminal: Terminal): Promis
 }
 
 function node(): Finding {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-  const isGood = major > 20 || (major === 20 && minor >= 19)
-  return { name: 'Node', isGood, found: process.version, advice: 'Troupe needs Node 20.19 or later.' }
+  const isGood = Number.parseInt(process.versions.node, 10) >= 26
+  return { name: 'Node', isGood, found: process.version, advice: 'Troupe needs Node 26 or later.' }
 }
 
 function moduleType(folder: string): Finding {

@@ -47,7 +47,7 @@ async function* namesIn(folder: string, prefix = ''): AsyncGenerator<string> {
 /** Bytes that no compression makes shorter, the same in every run with the same seed. */
 function* generate(sizeBytes: number, seed: number): Generator<Uint8Array> {
   const random = new SeededRandom(seed)
-  for (let left = sizeBytes; left > 0; ) {
+  for (let left = sizeBytes; left > 0;) {
     const words = new Uint32Array(CHUNK_BYTES / 4)
     for (let i = 0; i < words.length; i++) words[i] = random.next()
     const bytes = new Uint8Array(words.buffer, 0, Math.min(left, CHUNK_BYTES))

@@ -16,5 +16,5 @@ if (process.env.TROUPE_STANDBY !== undefined) {
     process.send?.('ready')
   })
   process.off('disconnect', quit)
-  process.disconnect()
+  process.disconnect?.()
 }

@@ -92,7 +92,7 @@ function checkEnd({ opening, line, items, discards }: Scope, closing: string, at
 /** The tokens without white space, comments and tags, in the form that edn-data reads without loss. */
 function* tokensOf(text: string, firstLine: number): Generator<{ token: string; line: number; end: number }> {
   let line = firstLine
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     TOKEN.lastIndex = at
     const found = TOKEN.exec(text)![0]
     const end = found === '"' ? endOfString(text, at, line) : at + found.length

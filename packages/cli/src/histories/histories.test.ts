@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { HistoryError } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Called, called, emptyFolder } from '../testing/called.ts'
 import { decodeText, TextFileError } from '../text-file.ts'
 import { readEdn } from './edn.ts'
@@ -237,7 +237,7 @@ function ednOf(value: unknown, gap: string): string {
 const FRAGMENTS = [...'[](){}"\\;#_: ,\n\r1Né\u2028', '#{', '#_', '#a', '\\u', ':ok ', ' :invoke :read ', 'nil']
 const noise = fc.array(fc.constantFrom(...FRAGMENTS), { maxLength: 8 }).map((parts) => parts.join(''))
 
-slowTest('fuzz: the EDN reader returns what was written, and rejects each truncation of it', (t) => {
+slowTest('fuzz: the EDN reader returns what was written, and rejects each truncation of it', async (t) => {
   const large = fc.bigInt(2n ** 53n, 2n ** 62n).map((n) => 10n * n + 1n)
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -253,10 +253,10 @@ slowTest('fuzz: the EDN reader returns what was written, and rejects each trunca
     t.deepEqual(valuesOf(text), [[value]])
     t.throws(() => valuesOf(text.slice(0, 1 + (cut % (text.length - 1)))), { instanceOf: HistoryError })
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
-slowTest('fuzz: a corrupt history is read, or rejected with its line', (t) => {
+slowTest('fuzz: a corrupt history is read, or rejected with its line', async (t) => {
   const property = fc.property(fc.constantFrom(...FORMATS), fc.nat(), fc.nat(9), noise, (format, place, cut, noise) => {
     const text = textOf(format, writes('1', '"a"', '[1,2]'))
     const at = place % text.length
@@ -268,10 +268,10 @@ slowTest('fuzz: a corrupt history is read, or rejected with its line', (t) => {
       t.regex(error.message, /^line \d+: /)
     }
   })
-  fc.assert(property, { ...SEEDED, numRuns: 2_000 })
+  await fc.assert(property, { ...SEEDED, numRuns: 2_000 })
 })
 
-test('fuzz: any bytes are decoded, or rejected with a cause', (t) => {
+test('fuzz: any bytes are decoded, or rejected with a cause', async (t) => {
   const byte = fc.constantFrom(0, 0x0d, 0x41, 0x80, 0xa9, 0xbb, 0xbf, 0xc3, 0xd8, 0xe9, 0xef, 0xfe, 0xff)
   const property = fc.property(fc.array(byte), (bytes) => {
     try {
@@ -280,7 +280,7 @@ test('fuzz: any bytes are decoded, or rejected with a cause', (t) => {
       if (!(error instanceof TextFileError)) throw error
     }
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
 // With quadratic time one of these would take minutes, and the runner would report a test that hangs.

@@ -1,9 +1,9 @@
-FROM node:22 AS dependencies
+FROM node:26 AS dependencies
 WORKDIR /app
 COPY . .
 RUN npm ci && npm run build && npm prune --omit=dev
 
-FROM node:22-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=dependencies /app .
 RUN install -d -o node data .next/cache

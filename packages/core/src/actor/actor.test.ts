@@ -2,7 +2,7 @@ import { inspect } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   InvalidOptionError,
   NameTakenError,
@@ -88,7 +88,7 @@ nodeTest(
 test('the mailbox waits: no two handlers of one actor ever overlap, be they sync, async, ticks or notices (law 2)', async (t) => {
   const step = fc.constantFrom('sync', 'async', 'slow', 'tick', 'watch', 'pipe')
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 1, maxLength: 30 }), async (steps) => {
       const { runtime, system } = await world()
       const mortal = actor('mortal', () => ({}))
       let inside = 0

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InvalidOptionError, LinkedActorError, StaleContextError } from '../errors.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
@@ -422,7 +422,7 @@ test('keyed timers do what a plain list of deadlines does', async (t) => {
     fc.record({ do: fc.constant('wait' as const), ms: fc.integer({ min: 0, max: 15 }) }),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
       const { runtime, marks, run } = await timed()
       const twin = new Map<string, { due: number; period: number; label: string }>()
       const expected: string[] = []

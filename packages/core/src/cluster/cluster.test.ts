@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Cbor } from '../codec/cbor.ts'
 import { mixed, seal } from '../remoting/wire/seal.ts'
 import { manualRuntime } from '../runtime/manual.ts'
@@ -136,8 +136,8 @@ test('an address that has answered before is waited for at least foundAfterMs', 
   t.is(founding.obstacle(view('b'), 6_000), null)
 })
 
-test('exactly one of the nodes that find the same addresses begins a cluster', (t) => {
-  fc.assert(
+test('exactly one of the nodes that find the same addresses begins a cluster', async (t) => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.string({ minLength: 1, maxLength: 3 }), { minLength: 1, maxLength: 8 }), (all) => {
       const beginners = all.filter((own) => {
         const founding = new Founding(terms)
@@ -216,8 +216,8 @@ const split = fc
   })
   .filter(({ here, there }) => here.length > 0 && there.length > 0)
 
-test('keepMajority and keepOldest let exactly one of two sides continue (law 14)', (t) => {
-  fc.assert(
+test('keepMajority and keepOldest let exactly one of two sides continue (law 14)', async (t) => {
+  await fc.assert(
     fc.property(split, ({ here, there }) => {
       const exactlyOne = (strategy: SplitBrainStrategy): boolean =>
         sides(strategy, here, there).filter(Boolean).length === 1
@@ -227,8 +227,8 @@ test('keepMajority and keepOldest let exactly one of two sides continue (law 14)
   t.pass()
 })
 
-test('staticQuorum lets at most one of two sides continue, also with more members than expected (law 14)', (t) => {
-  fc.assert(
+test('staticQuorum lets at most one of two sides continue, also with more members than expected (law 14)', async (t) => {
+  await fc.assert(
     fc.property(split, fc.integer({ min: 1, max: 9 }), ({ here, there }, size) =>
       [staticQuorum({ size }), staticQuorum({ size, role: 'db' }), downAll()].every(
         (strategy) => sides(strategy, here, there).filter(Boolean).length <= 1,
@@ -449,9 +449,9 @@ test('LeaseKeeper accepts leases that throw or answer synchronously', async (t) 
 
 const clock = (wallMs: number) => ({ now: () => 0, wall: () => wallMs })
 
-test('each fencing token is above all earlier ones, after restarts, moves and clocks that go back (law 16)', (t) => {
+test('each fencing token is above all earlier ones, after restarts, moves and clocks that go back (law 16)', async (t) => {
   const step = fc.oneof(fc.constant('restart'), fc.record({ wallMs: fc.integer({ min: 0, max: 2 ** 41 }) }))
-  void fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 50 }), (steps) => {
       let tenure = new Tenure(nextTenure(0, clock(1)))
       const fences = [tenure.nextFence()]
@@ -477,8 +477,8 @@ test('isTenure rejects numbers that cannot be a tenure', (t) => {
   t.false([-1, 1.5, Number.MAX_SAFE_INTEGER, Number.NaN, '1', null].some(isTenure))
 })
 
-test('FairSpace leaves as much free as each greedy owner has', (t) => {
-  fc.assert(
+test('FairSpace leaves as much free as each greedy owner has', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 16 }), (owners, bytes) => {
       const room = new FairSpace(16_384)
       const taken = Array.from({ length: owners }, () => 0)

@@ -6,7 +6,7 @@ import { anyValue } from '@troupe/test-tools/any-value'
 import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { Encoder } from 'cbor-x'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { GoneTarget, LocalRef } from '../actor/cell/local-ref.ts'
 import { ActorRef } from '../actor/ref.ts'
 import { MalformedFrameError, NotSerializableError } from '../errors.ts'
@@ -49,14 +49,14 @@ const leaf = fc.oneof(
 )
 const value = anyValue(leaf)
 
-slowTest('another implementation of CBOR reads the same values, and writes readable ones', (t) => {
+slowTest('another implementation of CBOR reads the same values, and writes readable ones', async (t) => {
   const other = new Encoder({ useRecords: false, mapsAsObjects: true, tagUint8Array: false })
   const everything = { depth: Number.POSITIVE_INFINITY, maxArrayLength: null, maxStringLength: null }
   // It cannot encode halves of surrogate pairs and `__proto__`, and cuts off parts of milliseconds.
   const known = anyValue(fc.oneof(fc.integer(), fc.double({ min: 0.1 }), fc.bigInt(), anyText, fc.uint8Array())).filter(
     (sent) => !/\\u[dD][89a-fA-F]|__proto__/.test(inspect(sent, everything)),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(known, (sent) => {
       const theirs = Uint8Array.from(other.encode(sent))
       return (
@@ -81,13 +81,13 @@ test('texts and keys that cbor-x would change arrive equal, beside values that i
   }
 })
 
-test('checkWellFormed accepts each encoded value', (t) => {
-  fc.assert(fc.property(value, (sent) => checkWellFormed(cbor.encode(sent, 'm'))))
+test('checkWellFormed accepts each encoded value', async (t) => {
+  await fc.assert(fc.property(value, (sent) => checkWellFormed(cbor.encode(sent, 'm'))))
   t.pass()
 })
 
-test('encoding a value gives the same bytes whatever was encoded, decoded or rejected before', (t) => {
-  fc.assert(
+test('encoding a value gives the same bytes whatever was encoded, decoded or rejected before', async (t) => {
+  await fc.assert(
     fc.property(value, value, (sent, other) => {
       const alone = Uint8Array.from(cbor.encode(sent, 'm'))
       there(other)
@@ -492,14 +492,14 @@ slowTest(
   },
 )
 
-test('random bytes are decoded or rejected as malformed', (t) => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), survives), { numRuns: times(300, 3_000) })
+test('random bytes are decoded or rejected as malformed', async (t) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), survives), { numRuns: times(300, 3_000) })
   t.deepEqual(there({ still: 'works' }), { still: 'works' })
 })
 
-slowTest('mutated and truncated messages are decoded or rejected as malformed', (t) => {
+slowTest('mutated and truncated messages are decoded or rejected as malformed', async (t) => {
   const mutation = fc.record({ at: fc.nat(), byte: fc.nat(255), cut: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(value, fc.array(mutation, { minLength: 1, maxLength: 4 }), (sent, mutations) => {
       let bytes = Uint8Array.from(cbor.encode(sent, 'm'))
       for (const { at, byte, cut } of mutations) {
@@ -629,9 +629,9 @@ test('HMAC-SHA-256 makes the codes of RFC 4231', (t) => {
   for (const [key, message, code] of codes) t.is(hexOf(hmacSha256(key, message)).slice(0, code.length), code)
 })
 
-test('digests and codes are those of Node for any bytes', (t) => {
+test('digests and codes are those of Node for any bytes', async (t) => {
   const bytes = fc.uint8Array({ maxLength: 300 })
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, (key, message) => {
       t.is(hexOf(sha256(message)), createHash('sha256').update(message).digest('hex'))
       t.is(hexOf(hmacSha256(key, message)), createHmac('sha256', key).update(message).digest('hex'))
@@ -671,8 +671,8 @@ const commonLeaf = fc.oneof(
 )
 const commonValue = anyValue(commonLeaf)
 
-slowTest('a value of any kind arrives equal between any two of pages and nodes', (t) => {
-  fc.assert(
+slowTest('a value of any kind arrives equal between any two of pages and nodes', async (t) => {
+  await fc.assert(
     fc.property(commonValue, (sent) => {
       const bytes = Uint8Array.from(small.encode(sent, 'm'))
       return (
@@ -778,7 +778,7 @@ test('pages and nodes decode numbers of each length, and arrays and maps without
   }
 })
 
-test('mutated, cut and random frames are decoded by a page or rejected as malformed (law 18)', (t) => {
+test('mutated, cut and random frames are decoded by a page or rejected as malformed (law 18)', async (t) => {
   const survives = (bytes: Uint8Array): void => {
     try {
       small.decode(bytes, noRef)
@@ -787,8 +787,8 @@ test('mutated, cut and random frames are decoded by a page or rejected as malfor
     }
   }
   const mutation = fc.record({ at: fc.nat(), byte: fc.nat(255), cut: fc.boolean() })
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), survives), { numRuns: times(300, 2_000) })
-  fc.assert(
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), survives), { numRuns: times(300, 2_000) })
+  await fc.assert(
     fc.property(commonValue, fc.array(mutation, { minLength: 1, maxLength: 4 }), (sent, mutations) => {
       let bytes = Uint8Array.from(small.encode(sent, 'm'))
       for (const { at, byte, cut } of mutations) {
@@ -860,8 +860,8 @@ const plain = fc.letrec((tie) => ({
   ),
 })).any
 
-test('a value arrives equal, whichever of the fast and the slow encoder and decoder is used', (t) => {
-  fc.assert(
+test('a value arrives equal, whichever of the fast and the slow encoder and decoder is used', async (t) => {
+  await fc.assert(
     fc.property(plain, (sent) => {
       const { bytes, start, end } = fastEncode(sent)!
       const own = bytes.slice(start, end)
@@ -906,10 +906,10 @@ test('one unusual value leaves a message to the fast encoder and decoder', (t) =
   }
 })
 
-test('a value that is not plain has the same bytes, copy and number of objects in both codecs', (t) => {
+test('a value that is not plain has the same bytes, copy and number of objects in both codecs', async (t) => {
   const hidden = Object.defineProperty({ secret: 1 }, 'toJSON', { value: () => 'hidden' })
   const odd = fc.constantFrom(...unusual)
-  fc.assert(
+  await fc.assert(
     fc.property(anyValue(fc.oneof(commonLeaf, odd, fc.constant(hidden))), odd, (first, last) => {
       const bytes = Uint8Array.from(slow.encode([first, last]))
       t.is(hexOf(fast.encode([first, last], 'm')), hexOf(bytes))
@@ -955,11 +955,11 @@ test('a generator arrives whole in a value that is encoded twice', (t) => {
   t.deepEqual(there([-3e9, [1, 2].values(), new Date(0)]), [-3e9, [1, 2], new Date(0)])
 })
 
-slowTest('texts longer than a block arrive equal from the fast encoder', (t) => {
+slowTest('texts longer than a block arrive equal from the fast encoder', async (t) => {
   const long = fc
     .tuple(fc.string({ unit: anyCharacter, minLength: 1, maxLength: 5 }), fc.integer({ min: 4_000, max: 70_000 }))
     .map(([text, times]) => text.repeat(times))
-  fc.assert(
+  await fc.assert(
     fc.property(long, plain, (text, other) => {
       const sent = [other, text, { text }]
       const { bytes, start, end } = fastEncode(sent)!
@@ -971,7 +971,7 @@ slowTest('texts longer than a block arrive equal from the fast encoder', (t) => 
   )
 })
 
-test('bytes that the fast decoder accepts are well-formed, and the slow one decodes the same value', (t) => {
+test('bytes that the fast decoder accepts are well-formed, and the slow one decodes the same value', async (t) => {
   const damaged = fc
     .tuple(fc.oneof(plain, commonValue), fc.nat(), fc.nat(255))
     .map(([sent, place, byte]) => {
@@ -982,7 +982,7 @@ test('bytes that the fast decoder accepts are well-formed, and the slow one deco
     .filter(({ length }) => length < 2_000)
   const runs = times(200, 1_000)
   let taken = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(damaged, fc.uint8Array({ maxLength: 20 })), (bytes) => {
       const decoded = fastDecode(bytes, 0, bytes.length)
       if (decoded === NOT_DECODED) return

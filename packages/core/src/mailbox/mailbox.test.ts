@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor } from '../actor/actor.ts'
 import { AskError } from '../actor/ask/ask.ts'
 import type { SpawnOptions } from '../actor/context.ts'
@@ -649,9 +649,9 @@ interface Entry {
 }
 
 for (const overflow of OVERFLOWS) {
-  test(`${overflow} drops the same message as a list that is searched from its front (law 12)`, (t) => {
+  test(`${overflow} drops the same message as a list that is searched from its front (law 12)`, async (t) => {
     const step = fc.constantFrom('tell', 'ask', 'own', 'take')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.array(step, { maxLength: 200 }), (capacity, steps) => {
         const dropped: unknown[] = []
         const mailbox = bounded({ capacity, overflow }).create((_head, payload) => void dropped.push(payload))
@@ -707,13 +707,13 @@ mailboxContract(test, 'priority by name', () =>
 )
 mailboxContract(test, 'priority of one', () => priority({ of: () => 0 }))
 
-test('a priority mailbox equals a stable sort by number', (t) => {
+test('a priority mailbox equals a stable sort by number', async (t) => {
   const numbers = fc.oneof(
     fc.integer({ min: -2, max: 2 }),
     fc.double(),
     fc.constantFrom(-Infinity, Infinity, Number.NaN, 0, -0),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.option(numbers), { maxLength: 300 }), (steps) => {
       const mailbox = priority({ of: (_name, payload) => (payload as { urgency: number }).urgency }).create(() => {})
       const list: { urgency: number }[] = []
@@ -820,13 +820,13 @@ function push(mailbox: Mailbox, n: number): WeakRef<object> {
   return new WeakRef(payload)
 }
 
-test('a ring equals an array, also when items are taken from its middle', (t) => {
+test('a ring equals an array, also when items are taken from its middle', async (t) => {
   const step = fc.oneof(
     fc.record({ push: fc.nat(9) }),
     fc.constant('shift' as const),
     fc.record({ takeOut: fc.integer({ min: 1, max: 4 }) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const ring = new Ring<number>()
       let twin: number[] = []

@@ -1,7 +1,7 @@
 import { anyText } from '@troupe/test-tools/any-character'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { AnyRef } from '../actor/ref.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
@@ -82,8 +82,8 @@ function decoded(frame: Uint8Array): readonly Envelope[] {
   return decodeBatch(frame, new ReceivedNames())
 }
 
-test('the envelopes of a frame arrive equal and in order', (t) => {
-  fc.assert(
+test('the envelopes of a frame arrive equal and in order', async (t) => {
+  await fc.assert(
     fc.property(fc.array(fc.array(envelope, { maxLength: 20 }), { maxLength: 4 }), (batches) => {
       const ours = new SentNames()
       const theirs = new ReceivedNames()
@@ -105,7 +105,7 @@ test('each frame acknowledges the last system message, also without envelopes', 
   }
 })
 
-test('any bytes with a valid checksum are decoded or rejected with MalformedFrameError', (t) => {
+test('any bytes with a valid checksum are decoded or rejected with MalformedFrameError', async (t) => {
   const damaged = fc
     .tuple(fc.array(envelope, { minLength: 1, maxLength: 4 }), fc.nat(), fc.nat(255), fc.nat(3))
     .map(([sent, place, byte, cut]) => {
@@ -115,7 +115,7 @@ test('any bytes with a valid checksum are decoded or rejected with MalformedFram
     })
   const runs = times(200, 1_000)
   let refused = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(damaged, fc.array(fc.nat(255), { maxLength: 60 })), (content) => {
       try {
         for (const { length } of decoded(sealed(content))) t.true(length > 0)
@@ -167,7 +167,7 @@ test('a lone message to a known actor takes 7 bytes besides its payload, and 9 f
   t.is(encodeBatch([message], names).length, 1 + 7 + 9)
 })
 
-test('names and paths that do not fit into the table of a connection are sent in full', (t) => {
+test('names and paths that do not fit into the table of a connection are sent in full', async (t) => {
   const ours = new SentNames()
   const theirs = new ReceivedNames()
   const payload = encodePayload(cbor, null, 'm')
@@ -176,7 +176,7 @@ test('names and paths that do not fit into the table of a connection are sent in
     fc.nat(9).map((n) => 'ü'.repeat(28 + n)),
   )
   const sent = fc.array(fc.tuple(fc.constant(Kind.tell), fc.oneof(text, fc.nat()), text, fc.constant(payload)))
-  fc.assert(
+  await fc.assert(
     fc.property(sent, (batch) => {
       t.deepEqual(plain(decodeBatch(encodeBatch(batch, ours), theirs)), plain(batch))
     }),

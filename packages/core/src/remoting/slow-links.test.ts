@@ -9,7 +9,7 @@ import {
   simulatedNetwork,
 } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Kind } from '../testing/network/raw-peer.ts'
 import {
   eventsOf,
@@ -193,7 +193,7 @@ const step = fc.record({
 
 slowTest('messages between two actors arrive in order and once, whatever the network does (law 1)', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 10 }), fc.nat(1_000), async (steps, seed) => {
+    fc.property(fc.array(step, { minLength: 1, maxLength: 10 }), fc.nat(1_000), async (steps, seed) => {
       const { world, network, a, b, remote, noted } = await linked(seed, { model: { ...MODEL, clogMs: 300 } })
       const atB = recorder(b)
       const back = await world.lend(atB.ref, b, a)

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor, urgent } from '../actor/actor.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'
@@ -143,9 +143,9 @@ test('a slice with handlers of 1 ms lasts 5 ms and at most two handlers', (t) =>
   t.true(Math.max(...slices) <= 7, slices.join(', '))
 })
 
-test('every message is handled once and in order, and no actor waits for more than 128 messages of another', (t) => {
+test('every message is handled once and in order, and no actor waits for more than 128 messages of another', async (t) => {
   const step = fc.record({ cell: fc.nat(5), messages: fc.integer({ min: 1, max: 300 }), drain: fc.nat(3) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.constantFrom(0, 0.01, 0.4), (steps, costMs) => {
       const { host, work } = hosted()
       const cells = Array.from({ length: 6 }, (_, i) => work(`${i}`, costMs))
@@ -200,9 +200,9 @@ test('a turn that blocks the process for 50 ms is a slow-turn event with the pat
   t.deepEqual(turns, [{ type: 'slow-turn', path: '/user/slow', tookMs: 60, exact: true }])
 })
 
-test('an actor that floods itself delays a 5 ms timer by at most one slice of 5 ms and two handlers (law 3)', (t) => {
+test('an actor that floods itself delays a 5 ms timer by at most one slice of 5 ms and two handlers (law 3)', async (t) => {
   const costs = fc.constantFrom(0.002, 0.01, 0.1, 0.3, 1, 4, 30)
-  fc.assert(
+  await fc.assert(
     fc.property(costs, fc.nat(200), fc.constantFrom('tell', 'promise'), (costMs, before, how) => {
       const { host, work } = hosted()
       const flood = work('flood', costMs)
@@ -282,10 +282,10 @@ slowTest(
 
 // Queues, each against an array
 
-test('a queue equals a list of the same steps, at any length', (t) => {
+test('a queue equals a list of the same steps, at any length', async (t) => {
   const step = fc.record({ push: fc.integer({ min: 0, max: 40 }), take: fc.integer({ min: 0, max: 40 }) })
   const deep = fc.record({ push: fc.constant(3_000), take: fc.integer({ min: 0, max: 3_500 }) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof({ weight: 9, arbitrary: step }, deep), { maxLength: 40 }), (steps) => {
       const mailbox = new Fifo()
       const twin: [name: string, payload: unknown][] = []
@@ -511,7 +511,7 @@ const seeded = (seed: number, quantum?: number): Promise<string[]> =>
 
 test('randomDispatch interleaves senders in any way, and keeps the order of each sender and receiver (law 1)', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: 4 }), async (seed, quantum) => {
+    fc.property(fc.integer(), fc.integer({ min: 1, max: 4 }), async (seed, quantum) => {
       const got = await seeded(seed, quantum)
 
       for (let id = 0; id < SENDERS; id++) {
@@ -545,7 +545,7 @@ test('tells and asks of each pair are handled once and in order, with any mailbo
     mailbox: fc.constantFrom('none', 'bounded', 'priority' as const),
   })
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer(),
       fc.integer({ min: 1, max: 3 }),
       fc.array(kind, { minLength: 1, maxLength: 3 }),

@@ -293,7 +293,7 @@ class NodeFile implements DiskFile {
   }
 
   async #write(handle: FileHandle, bytes: Uint8Array): Promise<void> {
-    for (let written = 0; written < bytes.byteLength; ) {
+    for (let written = 0; written < bytes.byteLength;) {
       const at = this.sizeBytes + written
       const { bytesWritten } = await attempt('append to', this.name, () =>
         handle.write(bytes, written, bytes.byteLength - written, at),

@@ -15,7 +15,7 @@ import { hostname, tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InvalidOptionError } from '../errors.ts'
 import { diskContract } from '../testing/disk-contract.ts'
 import { DiskFailedError, DiskFullError, FileInUseError, FileNotFoundError } from './disk.ts'
@@ -110,7 +110,7 @@ test('deadlines expire in order of their instants and then of insertion, and can
     { weight: 2, arbitrary: fc.record({ advance: fc.oneof(fc.nat(30), fc.nat(5_000), fc.nat(9_000_000)) }) },
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       const runtime = manualRuntime()
       const queue = new TimerQueue(runtime.clock, runtime.scheduler)
       const fired: string[] = []

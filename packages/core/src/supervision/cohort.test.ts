@@ -1,6 +1,6 @@
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor } from '../actor/actor.ts'
 import type { Context, SpawnOptions } from '../actor/context.ts'
 import { type ChildFailed, type Protocol, protocol } from '../actor/protocol.ts'
@@ -615,7 +615,7 @@ slowTest(
   async (t) => {
     let worked = 0
     await fc.assert(
-      fc.asyncProperty(shape(2), steps, async (tree, story) => {
+      fc.property(shape(2), steps, async (tree, story) => {
         const twin = new Twin(tree)
         const real = await Real.start(tree)
         t.deepEqual(real.take(), twin.take())

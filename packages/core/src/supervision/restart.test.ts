@@ -1,6 +1,6 @@
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor } from '../actor/actor.ts'
 import type { Context } from '../actor/context.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
@@ -432,9 +432,9 @@ test('the default limit grants 5 restarts within 10 s, and stops the actor with 
 
 test('N failures within the window are restarts, and failure N + 1 stops the actor and is reported (law 7)', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer({ min: 0, max: 6 }),
-      fc.infiniteStream(fc.integer({ min: 1, max: 1_400 })),
+      fc.iterator(fc.integer({ min: 1, max: 1_400 }), { minLength: Number.POSITIVE_INFINITY }),
       fc.boolean(),
       async (most, gaps, late) => {
         const { runtime, system, events } = await world()

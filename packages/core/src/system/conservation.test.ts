@@ -1,7 +1,7 @@
 // [slow]
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor } from '../actor/actor.ts'
 import type { AskError } from '../actor/ask/ask.ts'
 import type { OfferError } from '../actor/ask/offer.ts'
@@ -146,7 +146,7 @@ type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
 
 test('each message is handled once, or a dead letter, or rejected, in order, whatever the actors do', async (t) => {
   await fc.assert(
-    fc.asyncProperty(setting, fc.array(step, { minLength: 5, maxLength: 40, size: 'max' }), async (given, steps) => {
+    fc.property(setting, fc.array(step, { minLength: 5, maxLength: 40, size: 'max' }), async (given, steps) => {
       t.deepEqual(await (await Trial.begin(given)).run(steps), [])
     }),
     { numRuns: times(60, 600) },

@@ -1,6 +1,6 @@
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actor } from '../actor/actor.ts'
 import { inspect } from '../actor/cell/inspect.ts'
 import type { AnyActor } from '../actor/context.ts'
@@ -121,7 +121,7 @@ test('inspect returns 100 actors by default, 1,000 at most, and where to continu
 
 test('inspect shows each actor once over all pages, parents first, also when actors end in between', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.nat(8), { minLength: 1, maxLength: 25 }),
       fc.integer({ min: 1, max: 7 }),
       fc.nat(30),
@@ -380,7 +380,7 @@ test('stats count actors, messages handled, failures, restarts and dead letters 
 
 slowTest('stats count each message once, wherever it waits', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.record({ to: fc.nat(3), count: fc.integer({ min: 1, max: 300 }), settle: fc.boolean() }), {
         maxLength: 12,
       }),

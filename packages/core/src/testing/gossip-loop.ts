@@ -91,7 +91,7 @@ export class GossipLoop {
 
   /** Advances time. */
   run(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs++
       const due = this.#due.get(this.nowMs)
       this.#due.delete(this.nowMs)

@@ -221,7 +221,7 @@ class MailboxUser {
   /** Pushes and takes in random bursts. */
   play(seed: number, steps: number, afterEach: () => void = () => {}): void {
     const random = new SeededRandom(seed)
-    for (let step = 0; step < steps; ) {
+    for (let step = 0; step < steps;) {
       const pushes = random.below(2) === 0
       for (let left = random.below(20); left >= 0; left--, step++) {
         if (pushes) this.push(NAMES[random.below(NAMES.length)]!)

@@ -26,7 +26,7 @@ await cachedBuild(bundled, {
   bundle: true,
   packages: 'external',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
 })
 source.searchParams.set('bundle', pathToFileURL(outfile).href)
 const { fragile, impatient, small, twins, watched, worker } = await import(source.href)

@@ -10,6 +10,7 @@ import type { AnyActor } from '../actor/context.ts'
 import { toError } from '../errors.ts'
 import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
 import type { Receiver, StartLink } from './link.ts'
+import type { Moved } from './payloads.ts'
 import { Server } from './server.ts'
 import { loaderFor, moduleUrl } from './typescript.ts'
 
@@ -65,7 +66,7 @@ export function workerLink(module: string, id: string, resourceLimits: ResourceL
     worker.unref()
     return {
       nowMs,
-      post: (message, moved) => port.postMessage(message, moved),
+      post: (message, moved) => post(port, message, moved),
       poll: () => poll(port, listener),
       terminate() {
         port.close()
@@ -81,10 +82,15 @@ export function serve(definition: AnyActor, { port, progress }: ThreadData, api:
     progress,
     runtime: null,
     nowMs,
-    post: (message, moved) => port.postMessage(message, moved),
+    post: (message, moved) => post(port, message, moved),
     exit: (status) => process.exit(status),
   })
   listen(port, server)
+}
+
+/** The types of Node ask for a mutable list, which it does not change. */
+function post(port: MessagePort, message: unknown, moved: Moved | undefined): void {
+  port.postMessage(message, moved as Moved[number][])
 }
 
 function listen<Message>(port: MessagePort, receiver: Receiver<Message>): void {

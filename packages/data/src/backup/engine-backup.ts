@@ -104,7 +104,7 @@ async function* pagesIn(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for (const { name, id, shards } of snapshot.spaces)
     for (let shard = 1; shard <= shards; shard++)
-      for (let start: string | null = ''; start !== null; ) {
+      for (let start: string | null = ''; start !== null;) {
         const page = await snapshot.list(id, shard, { start, end: null, reverse: false, limit }, PAGE_BYTES)
         yield* pagesOf(name, page.rows)
         start = page.following

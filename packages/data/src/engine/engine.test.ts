@@ -6,7 +6,7 @@ import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import { memoryTransport } from '@troupe/transport-memory'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { byEntity, stateRow } from '../entities/format/row-keys.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { Notices, shardsContract } from '../shards/shards.contract.ts'
@@ -93,10 +93,10 @@ async function counters({ hasSeeds = true, hasTable = false } = {}) {
 
 const shardsByName = ({ nodes }) => Object.fromEntries(nodes.map(({ lastName, copies }) => [lastName, copies]))
 
-test('the moves of an engine spread shards evenly, and no shard moves without need', (t) => {
+test('the moves of an engine spread shards evenly, and no shard moves without need', async (t) => {
   const uid = fc.constantFrom(...'abcdef')
   const input = [fc.array(fc.option(uid), { maxLength: 40 }), fc.uniqueArray(uid, { minLength: 1 })]
-  fc.assert(
+  await fc.assert(
     fc.property(...input, (list, candidates) => {
       const owners = new Map(list.map((owner, i) => [i + 1, owner]))
       const moves = movesOf(owners, candidates, 7)

@@ -3,7 +3,7 @@ import { statusParts } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entities, entity, memoryEngine, store } from '../index.ts'
 import { evenStarts } from '../rows/partition.ts'
 import { partsForCount, partsForCut, spanOf } from './splits.ts'
@@ -54,8 +54,8 @@ function clusterOf(settings = {}) {
   }
 }
 
-test('the shards for a raised count have that count, and own each position once', (t) => {
-  fc.assert(
+test('the shards for a raised count have that count, and own each position once', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.nat(100), (roots, added) => {
       const parts = evenStarts(roots).map((_, i) => partsForCount(i + 1, roots, roots + added))
       const spans = parts.flat().map((shard) => spanOf(shard, roots))

@@ -289,7 +289,7 @@ export class Keyspace<V> {
     }
     const merged = new MergedListing(this.#parts.system.extension(capacity).budget)
     try {
-      for (let left = limit; next !== null && left > 0; ) {
+      for (let left = limit; next !== null && left > 0;) {
         const page: KeyspacePage<V> = await unwrapped(
           this.ref.ask('page', { ...next, merged, limit: Math.min(left, PAGE_ROWS) }, this.#withStartTimeout(ask)),
         )

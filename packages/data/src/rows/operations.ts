@@ -200,8 +200,7 @@ export interface Listing {
 
 /** Rows in the order of the keys; null for a missing row. Above `maxBytes` there are fewer rows than keys, but at least one. */
 export type Found =
-  | { readonly rows: readonly (StoredRow | null)[]; readonly revision?: number }
-  | { readonly elsewhere: true }
+  { readonly rows: readonly (StoredRow | null)[]; readonly revision?: number } | { readonly elsewhere: true }
 
 export interface Page {
   /** At most `limit` rows. Fewer, or none, if they are large or sparse. */

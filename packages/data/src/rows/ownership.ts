@@ -30,7 +30,7 @@ export class Ownership {
     const pieces = this.#pieces
     let low = 0
     // The piece is in low..high.
-    for (let high = pieces.length - 1; low < high; ) {
+    for (let high = pieces.length - 1; low < high;) {
       const middle = (low + high + 1) >>> 1
       if (pieces[middle]!.from <= position) low = middle
       else high = middle - 1

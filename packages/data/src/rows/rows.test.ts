@@ -8,7 +8,7 @@ import { anyCharacter } from '@troupe/test-tools/any-character'
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { cancelTransfer, type ShardClient, transferSpan } from '../embedded/control/span-transfer.ts'
 import { MultiWriterRows } from '../embedded/replication/multi-writer/machine.ts'
 import { lastWriter } from '../embedded/replication/multi-writer/merge.ts'
@@ -110,7 +110,7 @@ class Model {
 
 function listed(machine: RowsMachine, listing: Listing): (readonly [string, StoredRow])[] {
   const rows: (readonly [string, StoredRow])[] = []
-  for (let { start, end } = listing; ; ) {
+  for (let { start, end } = listing; ;) {
     const page = machine.query({ kind: 'list', ...listing, start, end }) as Page
     rows.push(...page.rows)
     if (page.next === null) return rows
@@ -126,7 +126,7 @@ async function* later(rows: Iterable<unknown>): AsyncGenerator<unknown> {
 }
 
 slowTest('a machine answers like a plain map, and its snapshots stay as they were', async (t) => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.constantFrom(byHash(), byRange()),
     spans,
     fc.array(operation, { maxLength: 40 }),
@@ -462,7 +462,7 @@ class World {
   problems(): readonly string[] {
     const listed = this.shards.flatMap(({ machine }) => {
       const rows: Page['rows'][number][] = []
-      for (let start: string | null = ''; start !== null; ) {
+      for (let start: string | null = ''; start !== null;) {
         const page = machine.query({ kind: 'list', ...fromStart, start }) as Page
         rows.push(...page.rows)
         start = page.next
@@ -489,7 +489,7 @@ class World {
 
 function changesOf(machine: RowsMachine): ChangeRecord[] {
   const records: ChangeRecord[] = []
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const page = machine.query({ kind: 'changes', after, start: '', end: null, limit: 3 }) as Exclude<
       Changes,
       { tooOld: true }
@@ -692,7 +692,7 @@ for (const [name, open] of Object.entries(stores)) {
         t.deepEqual([...rows.entries('')], [])
       },
     )
-    fc.assert(property, { numRuns: times(20, 300) })
+    await fc.assert(property, { numRuns: times(20, 300) })
     store.drop('a')
   })
 }

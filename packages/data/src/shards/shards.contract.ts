@@ -231,7 +231,7 @@ class Writer {
   /** The keys of all rows. */
   async list(node: string): Promise<readonly string[]> {
     const keys: string[] = []
-    for (let start: string | null = ''; start !== null; ) {
+    for (let start: string | null = ''; start !== null;) {
       const listing: Listing = { start, end: null, reverse: false, limit: 4 }
       const page = await this.call(node, (shards, shard) => shards.list(shard, listing))
       keys.push(...page.rows.map(([key]) => key))

@@ -20,7 +20,7 @@ export async function readBlockFile(path: string): Promise<Uint8Array> {
     const { size } = fstatSync(file)
     const reused = size === BLOCK_BYTES ? spare.pop() : undefined
     const bytes = reused ?? new Uint8Array(Buffer.allocUnsafeSlow(size).buffer)
-    for (let at = 0; at < size; ) {
+    for (let at = 0; at < size;) {
       const { bytesRead } = await readInto(file, bytes, at, size - at, at)
       if (bytesRead === 0) return bytes.slice(0, at)
       at += bytesRead

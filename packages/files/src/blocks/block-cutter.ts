@@ -38,7 +38,7 @@ export class BlockCutter {
     try {
       for await (const chunk of stream) {
         if (this.#isFirst && this.#filled + chunk.length >= this.blockBytes) this.#chooseSize()
-        for (let at = 0; at < chunk.length; ) {
+        for (let at = 0; at < chunk.length;) {
           const part = chunk.subarray(at, at + this.blockBytes - this.#filled)
           this.#append(part)
           at += part.length

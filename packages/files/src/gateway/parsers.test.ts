@@ -3,7 +3,7 @@
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FileSystemError } from '../model/file-system-error.ts'
 import { mediaTypeOf } from '../model/media-type.ts'
 import { pathOfName } from '../names/file-name.ts'
@@ -56,7 +56,7 @@ const HEADERS = {
 
 for (const [name, { tokens, parse }] of Object.entries(HEADERS)) {
   test(`any ${name} header is parsed or refused`, async (t) => {
-    const property = fc.asyncProperty(textOf(tokens), async (text) => void (await orRefused(() => parse(text))))
+    const property = fc.property(textOf(tokens), async (text) => void (await orRefused(() => parse(text))))
     await t.notThrowsAsync(fc.assert(property, RUNS))
   })
 
@@ -75,18 +75,18 @@ for (const [name, { tokens, parse }] of Object.entries(HEADERS)) {
   })
 }
 
-test('a parsed range lies within the file', (t) => {
+test('a parsed range lies within the file', async (t) => {
   const property = fc.property(textOf(HEADERS.Range.tokens), fc.nat(10), (text, size) => {
     const range = parseRange(`bytes=${text}`, size)
     return (
       range === null || range === 'unsatisfiable' || (0 <= range.start && range.start < range.end && range.end <= size)
     )
   })
-  t.notThrows(() => fc.assert(property, RUNS))
+  await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
 test('an accepted name is the same after a round trip through its URL', async (t) => {
-  const property = fc.asyncProperty(textOf(HEADERS.Destination.tokens), async (text) => {
+  const property = fc.property(textOf(HEADERS.Destination.tokens), async (text) => {
     const name = await orRefused(() => nameOfUrl(`/${text}`))
     return name === null || nameOfUrl(pathOfName(name)) === name
   })
@@ -115,7 +115,7 @@ slowTest('any accepted PROPPATCH leaves the answers of PROPFIND well-formed', as
     content: fc.oneof({ maxDepth: 3 }, fc.constantFrom(...texts), tie('element')),
   }))
   let accepted = 0
-  const property = fc.asyncProperty(fc.constantFrom('', '<?xml version="1.1"?>'), element, async (start, text) => {
+  const property = fc.property(fc.constantFrom('', '<?xml version="1.1"?>'), element, async (start, text) => {
     const update = await orRefused(async () => updateOf(await xml(start + proppatch(text))))
     if (update === null) return
     accepted++

@@ -102,7 +102,7 @@ export class Locks {
   /** It works on a full store, because clients lock files in order to delete them. @param change may be called several times */
   async #change(change: (locks: readonly Lock[]) => readonly Lock[]): Promise<void> {
     const update = async (): Promise<unknown> => {
-      for (const endMs = this.#system.clock.now() + TIMEOUT_MS; ; ) {
+      for (const endMs = this.#system.clock.now() + TIMEOUT_MS; ;) {
         const row = await this.#rows.get(LOCKS, { timeoutMs: TIMEOUT_MS })
         const locks = change(active(row?.value, this.#system.clock.wall()))
         const current = { key: LOCKS, revision: row?.revision ?? 0 }

@@ -52,7 +52,7 @@ test('a folder is listed in pages, folders first, and without what is in them', 
   await put('b', 'a', 'sub/x/y', 'sub.txt', 'ä', '__proto__', 'other/z')
 
   const pages: string[][] = []
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { folders, files, next } = await names.list('', { limit: 3, after })
     pages.push([...folders, ...files].map(({ name }) => name))
     if (next === null) break

@@ -142,7 +142,7 @@ export class Endpoint {
     isResult = false,
   ): AsyncGenerator<unknown, void, undefined> {
     const position: { last?: string | undefined } = {}
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const attempt = new Attempt(signal)
       try {
         for await (const { event, id, data } of this.#eventsOf(path, position, attempt, isResult)) {

@@ -122,7 +122,7 @@ class S3Bucket implements Bucket {
   async #keys(depth: number, selection: Readonly<Record<string, string>>): Promise<readonly string[]> {
     const path = [...this.#path.slice(0, depth), '']
     const keys: string[] = []
-    for (let token: string | undefined; ; ) {
+    for (let token: string | undefined; ;) {
       const query = { ...selection, ...(token && { 'continuation-token': token }) }
       const response = await this.#requests.send({ method: 'GET', path, query })
       const page: Element = await documentOf(response, "a bucket's listing", ({ name }) => name === LISTING)

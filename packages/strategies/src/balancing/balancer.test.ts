@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { within } from '../testing/within.ts'
 import { balancer, HashBalancing, LeastConnections, node, RandomChoice, RoundRobin } from './index.ts'
 import { PriorityQueue, type Queued } from './requests/priority-queue.ts'
@@ -579,9 +579,9 @@ test('retry budget: a fifth of the requests of the last 10 s, and 10 a second', 
   t.is(budget.left(10_000), 100, 'what was earned and spent 10 s ago is forgotten')
 })
 
-test('retry budget: whatever happens, no more than a fifth and 10 a second are spent in any 10 s', (t) => {
+test('retry budget: whatever happens, no more than a fifth and 10 a second are spent in any 10 s', async (t) => {
   const step = fc.record({ afterMs: fc.nat(900), requests: fc.nat(40), retries: fc.nat(60) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const budget = new RetryBudget()
       const log: { atMs: number; requests: number; spent: number }[] = []
@@ -711,9 +711,9 @@ test('queue: serves the newest first on demand, and skips priorities that may no
   t.deepEqual(takeAll(queue), [2])
 })
 
-test('queue: behaves like a sorted list', (t) => {
+test('queue: behaves like a sorted list', async (t) => {
   const act = fc.record({ what: fc.constantFrom('add', 'add', 'take', 'newest', 'remove', 'back'), which: fc.nat(99) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(act, { maxLength: 200 }), (acts) => {
       const queue = new PriorityQueue<Queued>()
       let twin: Queued[] = []

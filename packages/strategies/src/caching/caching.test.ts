@@ -2,7 +2,7 @@ import { type ActorSystem, actor, createSystem, InvalidOptionError, type Ref, Un
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { within } from '../testing/within.ts'
 import {
   type Cache,
@@ -780,7 +780,7 @@ test('write-through: a save that ends after saveTimeoutMs has the key loaded aga
 test('write-behind: the source has the last value of each key after any failures', async (t) => {
   const step = fc.record({ key: fc.constantFrom('a', 'b'), waitMs: fc.nat(20), fails: fc.boolean() })
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
       const rows = new Map<string, string | undefined>()
       const { runtime, ref, source } = await sourceStage({
         writes: new WriteBehind({ delayMs: 5, retryMs: 3 }),

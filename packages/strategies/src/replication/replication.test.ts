@@ -27,7 +27,7 @@ import {
 } from '@troupe/testkit'
 import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { recordOf } from '../consensus/raft/storage/file-record.ts'
 import {
   Asynchronous,
@@ -305,7 +305,7 @@ slowTest('synchronous: no acknowledged write is lost or applied twice after any 
     fc.constantFrom('cut' as const, 'heal' as const, 'appoint' as const),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.tuple(step, fc.nat(2), fc.nat(2)), { maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(fc.tuple(step, fc.nat(2), fc.nat(2)), { maxLength: 25 }), async (steps) => {
       const group = await start(new Synchronous(), { timeoutMs: 100 })
       let epoch = 1
       let leader = await group.appoint(epoch)
@@ -474,7 +474,7 @@ slowTest('diskEntries: after any crash and failed sync each key has its last sav
 slowTest('diskEntries: any key and value are the same after a restart', async (t) => {
   const entries = fc.uniqueArray(fc.tuple(anyKey, anyValue(anyText)), { selector: ([key]) => key, maxLength: 10 })
   await fc.assert(
-    fc.asyncProperty(entries, async (saved) => {
+    fc.property(entries, async (saved) => {
       const { start, settle } = stage(1)
       const before = start()
       await settle(Promise.resolve(before.load()))

@@ -4,7 +4,7 @@ import { anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Joiner, PART_BYTES, split } from './value-parts.ts'
 
 const codec = new DataCodec()
@@ -37,12 +37,12 @@ for (const [name, make] of Object.entries(large)) {
   })
 }
 
-slowTest('split and Joiner deliver any values around a large one as one message would', (t) => {
+slowTest('split and Joiner deliver any values around a large one as one message would', async (t) => {
   const property = fc.property(anyValue(anyText), anyValue(anyText), (a, b) => {
     const value = [a, { b, long, a }, new Map().set('k', [long, b])]
     t.true(isDeepStrictEqual(join(split(value, 'data')), codec.decode(codec.encode(value))))
   })
-  fc.assert(property, { numRuns: 30 })
+  await fc.assert(property, { numRuns: 30 })
 })
 
 slowTest('split and Joiner deliver more objects than one message may have', (t) => {

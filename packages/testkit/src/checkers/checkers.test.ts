@@ -1,6 +1,6 @@
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { canonical } from './canonical.ts'
 import { convergence } from './convergence.ts'
 import { counterInterval } from './counters.ts'
@@ -163,9 +163,9 @@ test('counterInterval: each key is a counter of its own, and other operations an
   t.throws(() => counterInterval({ reads: 'final' } as object), { code: 'INVALID_OPTION' })
 })
 
-test('counterInterval: the verdict equals that of a simple sum for each read', (t) => {
+test('counterInterval: the verdict equals that of a simple sum for each read', async (t) => {
   const seen = { ok: 0, illegal: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(1 << 16), { minLength: 10, maxLength: 40 }), (draws) => {
       const history = random(draws)
       const expected = history.every(
@@ -375,9 +375,9 @@ test('sessions: repeated values, reads that return no list and other operations 
   t.throws(() => sessions({ guarantees: ['monotonic'] } as object), { code: 'INVALID_OPTION' })
 })
 
-slowTest('sessions: the verdict equals that of the literal definitions on random histories', (t) => {
+slowTest('sessions: the verdict equals that of the literal definitions on random histories', async (t) => {
   const seen = { ok: 0, illegal: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(1 << 16), { minLength: 12, maxLength: 40, size: 'max' }), (draws) => {
       const history = randomVersions(draws)
       for (const guarantee of GUARANTEES) {
@@ -661,9 +661,9 @@ slowTest('history lines: 100,000 events of one process at the same time keep the
   t.true(history.length === types.length && history.every(({ value }, i) => value === i))
 })
 
-test('history lines: a written history is equal after it is read', (t) => {
+test('history lines: a written history is equal after it is read', async (t) => {
   const value = fc.oneof(fc.jsonValue(), fc.string()).filter((json) => json !== null && !Object.is(json, -0))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(3), value, fc.constantFrom('ok', 'fail'))), (draws) => {
       const history = draws.flatMap(([process, value, type], at): HistoryEvent[] => [
         { process, type: 'invoke', f: 'write', key: `k${at}`, value, at },
@@ -1089,9 +1089,9 @@ const set: Reference = {
 const references = { register, keyValue, queue, lock, counter, set }
 
 for (const [name, reference] of Object.entries(references)) {
-  test(`the verdict equals that of trying every order: ${name}, as recorded and with one answer changed`, (t) => {
+  test(`the verdict equals that of trying every order: ${name}, as recorded and with one answer changed`, async (t) => {
     const seen = { ok: 0, illegal: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(randomDraws(), (draws) => {
         const history = recorded(reference, draws)
         const all = operations(history)
@@ -1114,9 +1114,9 @@ for (const [name, reference] of Object.entries(references)) {
 
 // Without the queue: it remembers the order of its items, so it has unlimited states.
 for (const [name, reference] of Object.entries({ register, keyValue, lock, counter, set })) {
-  slowTest(`the verdict on longer histories equals that of a simple search with memory: ${name}`, (t) => {
+  slowTest(`the verdict on longer histories equals that of a simple search with memory: ${name}`, async (t) => {
     const seen = { ok: 0, illegal: 0 }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(1 << 20), { minLength: 350, maxLength: 400, size: 'max' }), (draws) => {
         const history = recorded(reference, draws, { steps: 330, events: 220, unknown: 3 })
         const expected = someOrder(reference, operations(history)) ? 'ok' : 'illegal'

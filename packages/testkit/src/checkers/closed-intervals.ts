@@ -9,7 +9,7 @@ export function closedIntervals(history: readonly HistoryEvent[]): HistoryEvent[
   if (history.some(({ at }) => at === undefined)) return [...history]
   const timed = history.toSorted((a, b) => a.at! - b.at!)
   const ordered: HistoryEvent[] = []
-  for (let start = 0; start < timed.length; ) {
+  for (let start = 0; start < timed.length;) {
     let end = start + 1
     while (end < timed.length && timed[end]!.at === timed[start]!.at) end++
     for (const event of invokesFirst(timed.slice(start, end))) ordered.push(event)

@@ -59,7 +59,7 @@ function cutShort<S>(trial: Trial<S>, all: readonly Operation[]): number {
  */
 function keepFewest<S>(trial: Trial<S>, ended: readonly Operation[], cut: number): readonly Operation[] {
   let kept = ended
-  for (let size = kept.length >> 1; size >= 1; ) {
+  for (let size = kept.length >> 1; size >= 1;) {
     const before = kept.length
     for (let end = kept.length; end > 0; end -= size) {
       const start = Math.max(0, end - size)

@@ -55,7 +55,7 @@ export function checkLinearizable<S>(
     .filter((operation) => operation !== null)
   let searches = [...byKey(relevant)].map(([key, all]) => ({ key, all, search: new OrderSearch(all, model) }))
   const tooLarge: string[] = []
-  for (let steps = 0; searches.length > 0; ) {
+  for (let steps = 0; searches.length > 0;) {
     let sizeBytes = 0
     for (const { key, all, search } of searches) {
       const stepsBefore = search.steps

@@ -46,7 +46,7 @@ export async function remainingFaults<App>(platform: Platform<App>, waits: boole
   const giveUpAtMs = world.nowMs + (waits ? PROGRESS_DEADLINE_MS : 0)
   let status = await readStatus(platform)
   if (status === null) return {}
-  for (let healthyReads = 0; healthyReads < HEALTHY_READS; ) {
+  for (let healthyReads = 0; healthyReads < HEALTHY_READS;) {
     if (healthyReads === 0 && world.nowMs >= giveUpAtMs) return status
     await world.advance(STATUS_EVERY_MS)
     const next = await readStatus(platform)

@@ -2,7 +2,7 @@ import { createContext, Script } from 'node:vm'
 import { actor, protocol, SeededRandom } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { HistoryEvent } from '../checkers/history.ts'
 import { linearizable } from '../checkers/linearizability.ts'
 import { registerModel } from '../checkers/models/register.ts'
@@ -628,7 +628,7 @@ slowTest(
       durationMs: 100,
       faults: false,
       start() {
-        for (const start = cpuUsage(); cpuUsage(start).user < 800_000; );
+        for (const start = cpuUsage(); cpuUsage(start).user < 800_000;);
       },
     }
     const run = await simulate({ scenario: slow, seed: 1 })
@@ -649,7 +649,7 @@ test('shrink rejects a run without violations, and unknown options', async (t) =
 
 test('ddmin keeps exactly the items that fail together, in order', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 60 }), fc.array(fc.nat(59), { maxLength: 6 }), async (size, picks) => {
+    fc.property(fc.integer({ min: 1, max: 60 }), fc.array(fc.nat(59), { maxLength: 6 }), async (size, picks) => {
       const items = numbers(size)
       const culprits = [...new Set(picks.map((pick) => pick % size))].sort((a, b) => a - b)
 
@@ -662,7 +662,7 @@ test('ddmin keeps exactly the items that fail together, in order', async (t) => 
 
 test('ddmin returns a failing part of the list, in order, that needs each of its items', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 24 }), fc.integer(), async (size, salt) => {
+    fc.property(fc.integer({ min: 1, max: 24 }), fc.integer(), async (size, salt) => {
       const items = numbers(size)
       // Not monotonic, like a real test that fails for more than one reason.
       const fails = (part: readonly number[]): boolean =>

@@ -1,7 +1,7 @@
 import { SeededRandom } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { World } from '../simulation/world.ts'
 import { applyNemesis, namedLeader } from './apply.ts'
 import { FAULT_KINDS, type FaultKind, type FaultOptions } from './fault-options.ts'
@@ -34,7 +34,7 @@ const ENDS: Partial<Record<NemesisOperation['op'], NemesisOperation['op']>> = {
   mistake: 'undo',
 }
 
-slowTest('drawNemesis returns one list for a seed, ordered by time, and another for another seed', (t) => {
+slowTest('drawNemesis returns one list for a seed, ordered by time, and another for another seed', async (t) => {
   const lists = Array.from({ length: 50 }, (_, seed) => JSON.stringify(draw(seed)))
 
   t.deepEqual(
@@ -42,7 +42,7 @@ slowTest('drawNemesis returns one list for a seed, ordered by time, and another 
     lists,
   )
   t.true(new Set(lists).size > 45)
-  fc.assert(
+  await fc.assert(
     fc.property(seeds, (seed) => {
       const times = draw(seed).map(({ atMs }) => atMs)
       return times.every((atMs, i) => atMs >= (times[i - 1] ?? 0) && atMs < five.durationMs)
@@ -50,8 +50,8 @@ slowTest('drawNemesis returns one list for a seed, ordered by time, and another 
   )
 })
 
-slowTest('each lasting fault ends, unless the run ends first', (t) => {
-  fc.assert(
+slowTest('each lasting fault ends, unless the run ends first', async (t) => {
+  await fc.assert(
     fc.property(seeds, (seed) => {
       const list = draw(seed, { kinds: FAULT_KINDS, versions: ['2'] })
       return list.every((operation, i) => {
@@ -134,8 +134,8 @@ test('a shape slows down one direction of a link, until an empty one restores it
   t.deepEqual(conditionsOf('a', 'b'), conditionsOf('b', 'a'))
 })
 
-test('at most maxDown nodes are down at a time, by default a minority; a node that is upgraded counts', (t) => {
-  fc.assert(
+test('at most maxDown nodes are down at a time, by default a minority; a node that is upgraded counts', async (t) => {
+  await fc.assert(
     fc.property(seeds, fc.constantFrom(undefined, 0, 1, 4), (seed, maxDown) => {
       const kinds: FaultKind[] = ['crash', 'wipe', 'upgrade']
       const limit = maxDown === undefined ? {} : { maxDown }
@@ -181,9 +181,9 @@ test('partitions are halves, one node, the leader, a bridge, a ring of majoritie
   t.deepEqual([...forms].toSorted(), ['alone', 'bridge', 'halves', 'leader', 'one way', 'ring'])
 })
 
-test('a cluster of one node has no crashes and no partitions', (t) => {
+test('a cluster of one node has no crashes and no partitions', async (t) => {
   const one: Targets = { nodes: ['n1'], clients: [], durationMs: 60_000, hasLeader: false }
-  fc.assert(
+  await fc.assert(
     fc.property(seeds, (seed) =>
       draw(seed, {}, one).every(({ op }) => ['pause', 'resume', 'slow', 'clock', 'disk'].includes(op)),
     ),

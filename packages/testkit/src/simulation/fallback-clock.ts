@@ -60,7 +60,7 @@ class WatchedPromise<T> extends Promise<T> {
 
   static {
     // `await` and `then` both read `constructor`, and `await` calls no `then` of a native promise.
-    Object.defineProperty(WatchedPromise.prototype, 'constructor', {
+    void Object.defineProperty(WatchedPromise.prototype, 'constructor', {
       get(this: WatchedPromise<unknown>) {
         if (!(#onAwaited in this)) return WatchedPromise
         this.#onAwaited?.()

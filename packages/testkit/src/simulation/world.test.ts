@@ -2,7 +2,7 @@ import { actor, protocol, type Ref, SeededRandom, tellAll } from '@troupe/core'
 import { type Assertions, behaviourContract, type TestFunction } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { operations } from '../checkers/history.ts'
 import { drawLinks } from '../nemesis/draw-links.ts'
 import { counting } from '../testing/counting.ts'
@@ -599,8 +599,8 @@ const step = fc.oneof<fc.Arbitrary<Step>[]>(
   fc.constant('take'),
 )
 
-test('the event queue returns events by time, then tie, then insertion, also after removals', (t) => {
-  fc.assert(
+test('the event queue returns events by time, then tie, then insertion, also after removals', async (t) => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const queue = new EventQueue<Event>()
       let reference: Event[] = []
@@ -669,9 +669,9 @@ test('the wall clock begins in 2020, can be set separately, and drifts with the 
   t.is(clock.nowUs, 77 + 2_002_000)
 })
 
-test('a delay ends at its time on the clock of the node, at most 3 us late', (t) => {
+test('a delay ends at its time on the clock of the node, at most 3 us late', async (t) => {
   const delays = fc.tuple(fc.integer({ min: -100_000, max: 100_000 }), fc.nat(10_000_000), fc.nat(10_000_000))
-  fc.assert(
+  await fc.assert(
     fc.property(delays, ([ppm, startUs, delayUs]) => {
       const world = { nowUs: 0 }
       const clock = new VirtualClock(world, 0)

@@ -21,9 +21,9 @@ try {
     await system.stop()
     // The process now ends by itself, unless something was left behind.
     process.removeAllListeners('disconnect')
-    process.disconnect()
+    process.disconnect?.()
   })
 } catch (error) {
   process.send?.({ error: String(error) })
-  process.disconnect()
+  process.disconnect?.()
 }

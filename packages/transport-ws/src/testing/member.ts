@@ -31,7 +31,7 @@ try {
     if ('member' in event) say({ event: event.type, about: event.member.name, atMs: nowMs() })
     else if (event.type === 'peer-lost') say({ event: event.type, about: event.peer.name, atMs: nowMs() })
     // A supervisor of processes replaces a member that counts as down.
-    else if (event.type === 'system-stopped' && process.connected) process.disconnect()
+    else if (event.type === 'system-stopped' && process.connected) process.disconnect?.()
   })
   // A node without seeds is up from its start.
   for (const { name, state } of system.members)
@@ -44,5 +44,5 @@ try {
   })
 } catch (error) {
   say({ error: String(error) })
-  process.disconnect()
+  process.disconnect?.()
 }

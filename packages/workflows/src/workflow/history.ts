@@ -211,7 +211,7 @@ export class History {
     const history = new History(rows, rewind)
     const obsolete = new Set(rewind?.obsolete)
     const rewound = rewind?.lastNumber ?? 0
-    for (let start: number | null = 1; start !== null; ) {
+    for (let start: number | null = 1; start !== null;) {
       const page = await rows.list({ start, limit: PAGE_ROWS })
       for (const { key, value } of page) {
         if (obsolete.has(key)) continue

@@ -151,7 +151,7 @@ async function* byTime(host: RunHost, filter: RunFilter): Runs {
 async function* merged(listings: readonly Runs[]): Runs {
   const nextOf = async (listing: Runs): Promise<RunInfo | null> => (await listing.next()).value ?? null
   const heads = await Promise.all(listings.map(nextOf))
-  for (let last: RunInfo | null = null; ; ) {
+  for (let last: RunInfo | null = null; ;) {
     let at = -1
     for (const [i, head] of heads.entries()) if (head !== null && (at === -1 || isNewer(head, heads[at]!))) at = i
     if (at === -1) return

@@ -333,7 +333,7 @@ export class Replay {
   async #rehearse(placeholder: unknown): Promise<Entry | undefined> {
     this.#quiet = new QuietScope()
     await this.advance()
-    for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0; ) {
+    for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0;) {
       const { size } = this.#missing
       await this.#resume(() => {
         for (const { resolve } of this.#added) resolve(placeholder)

@@ -134,7 +134,7 @@ export class Group {
   /** Processes all `Ready`, then all messages, then the work of storage threads, until nothing changes. */
   #stabilize(ids: readonly string[]): string {
     const out: string[] = []
-    for (let moved = -1; moved < out.length; ) {
+    for (let moved = -1; moved < out.length;) {
       moved = out.length
       const round = (what: string, run: (id: string) => string | null): void => {
         for (const id of ids) {

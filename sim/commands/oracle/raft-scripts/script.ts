@@ -28,7 +28,7 @@ export function parseScript(text: string): readonly Block[] {
     const isDouble = lines[at + 1] === '----'
     const from = at + (isDouble ? 2 : 1)
     const isEnd = (i: number): boolean => (isDouble ? lines[i] === '----' && lines[i + 1] === '----' : lines[i] === '')
-    for (at = from; at < lines.length && !isEnd(at); ) at++
+    for (at = from; at < lines.length && !isEnd(at);) at++
     const expected = lines.slice(from, at).join('\n')
     if (isDouble) at++
     blocks.push({ line: first + 1, ...parseCommand(command!), input, expected })

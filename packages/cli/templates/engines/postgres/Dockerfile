@@ -1,9 +1,9 @@
-FROM node:22 AS dependencies
+FROM node:26 AS dependencies
 WORKDIR /app
 COPY . .
 RUN npm ci --omit=dev
 
-FROM node:22-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=dependencies /app .
 USER node

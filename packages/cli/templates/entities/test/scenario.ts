@@ -63,7 +63,7 @@ export const bank: Scenario = scenario({
   async settle(cluster) {
     // Credits may be on their way. Money that has not arrived after 20 s is lost.
     let balances: number[] | undefined
-    for (const untilMs = cluster.nowMs + 20_000; cluster.nowMs < untilMs; ) {
+    for (const untilMs = cluster.nowMs + 20_000; cluster.nowMs < untilMs;) {
       await cluster.sleep(2_000)
       const accounts = clientEntities([...cluster.nodes.values()][0]!.system, Account)
       const audit = (): Promise<number[]> => Promise.all(OWNERS.map((owner) => accounts.get(owner).ask('balance')))

@@ -33,7 +33,7 @@ export class Answer extends Promise<unknown> {
 
   static {
     // `await` reads `constructor` and calls no `then`; `then`, `catch` and `Promise.all` read it, too.
-    Object.defineProperty(Answer.prototype, 'constructor', {
+    void Object.defineProperty(Answer.prototype, 'constructor', {
       get(this: object) {
         if (#isAwaited in this) this.#isAwaited = true
         return Promise

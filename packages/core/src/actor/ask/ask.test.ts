@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { bounded, type Overflow } from '../../mailbox/bounded.ts'
 import { priority } from '../../mailbox/priority.ts'
 import { type ManualRuntime, manualRuntime } from '../../runtime/manual.ts'
@@ -75,7 +75,7 @@ test('over any number of hops the deadline is the least of all time-outs on the 
     byContext: fc.boolean(),
   })
   await fc.assert(
-    fc.asyncProperty(fc.array(hop, { minLength: 1, maxLength: 8 }), async (hops) => {
+    fc.property(fc.array(hop, { minLength: 1, maxLength: 8 }), async (hops) => {
       const { runtime, system } = await world()
       const seen: number[] = []
       const link = actor(
@@ -700,7 +700,7 @@ test('offers are queued first in, first out, whatever else is told, times out or
     fc.record({ wait: fc.integer({ min: 1, max: 10 }) }),
   )
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 3 }), fc.array(step, { maxLength: 60 }), async (capacity, steps) => {
+    fc.property(fc.integer({ min: 1, max: 3 }), fc.array(step, { maxLength: 60 }), async (capacity, steps) => {
       const stage = await open()
       const { ref, handled, release } = stage.worker({ mailbox: bounded({ capacity, overflow: 'reject' }) })
       const queued: string[] = []

@@ -141,7 +141,7 @@ export function turnOf(asker: Asker, dispatcher: Dispatcher): number {
 
 /** Aborts the asks of one turn, because the ask that waits for that turn was aborted. */
 function abortAsksOf(asker: Asker, turn: number): void {
-  for (let ask = asker.newestAsk; ask !== null; ) {
+  for (let ask = asker.newestAsk; ask !== null;) {
     const { older } = ask
     if (ask.turn === turn) ask.abortWithAsker()
     ask = older

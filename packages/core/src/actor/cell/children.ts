@@ -38,7 +38,7 @@ export class Children {
   }
 
   *[Symbol.iterator](): Iterator<Cell> {
-    for (let child = this.oldest; child !== null; ) {
+    for (let child = this.oldest; child !== null;) {
       // The loop's body may remove the child.
       const next: Cell | null = child.younger
       yield child

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InvalidOptionError, UnknownOptionError } from '../../errors.ts'
 import { UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
@@ -137,7 +137,7 @@ test('no two handlers of one actor overlap, be they sync, async, ticks, notices,
   const names = ['sync', 'async', 'slow', 'tick', 'watch', 'pipe', 'stash', 'unstash', 'read', 'readLater'] as const
   type Name = (typeof names)[number]
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.oneof(fc.constantFrom(...names), fc.constant('pause' as const)), { minLength: 1, maxLength: 200 }),
       fc.boolean(),
       async (steps, patient) => {

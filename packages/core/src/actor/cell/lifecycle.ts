@@ -142,7 +142,7 @@ export function kill(cell: Cell, why: string): void {
 }
 
 function killChildren(cell: Cell, why: string): void {
-  for (let child = nextToEnd(cell); child !== null; ) {
+  for (let child = nextToEnd(cell); child !== null;) {
     const { older } = child
     kill(child, why)
     child = older

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { NoMessageError, StashFullError } from '../../errors.ts'
 import { oneForOne } from '../../supervision/strategies.ts'
 import { refusal, world } from '../../testing/world.ts'
@@ -74,7 +74,7 @@ test('the stash keeps the order of every sender, wherever its messages wait', as
     { weight: 1, arbitrary: fc.constant('pause' as const) },
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 400 }), fc.boolean(), async (steps, slow) => {
+    fc.property(fc.array(step, { maxLength: 400 }), fc.boolean(), async (steps, slow) => {
       const { runtime, system } = await world()
       const entered: number[] = []
       const ref = system.spawn(

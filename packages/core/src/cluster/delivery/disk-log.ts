@@ -273,7 +273,7 @@ function readRecords(codec: Cbor, file: Uint8Array): Found {
   let brokenAt: number | null = null
   // A file gets its name when its first write is durable.
   let durableBytes = 1
-  for (let at = 0; at < file.length; ) {
+  for (let at = 0; at < file.length;) {
     const head = headAt(view, at)
     const end = head === null ? nextHead(view, at + 1) : at + HEAD_BYTES + head.sizeBytes
     const found = head === null ? [] : recordsBetween(codec, file, at + HEAD_BYTES, end)
@@ -290,7 +290,7 @@ function readRecords(codec: Cbor, file: Uint8Array): Found {
 function recordsBetween(codec: Cbor, file: Uint8Array, from: number, end: number): LogRecord[] {
   const records: LogRecord[] = []
   const view = new DataView(file.buffer, file.byteOffset, file.length)
-  for (let at = from; at + 4 <= Math.min(end, file.length); ) {
+  for (let at = from; at + 4 <= Math.min(end, file.length);) {
     const bytes = file.slice(at, at + 4 + view.getUint32(at))
     at += 4 + view.getUint32(at)
     try {

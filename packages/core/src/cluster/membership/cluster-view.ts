@@ -32,13 +32,7 @@ import type { MembershipSettings } from './options.ts'
  * - `not-admitted`: members became unreachable while it was joining
  */
 export type SelfDownReason =
-  | 'partition'
-  | 'lease-refused'
-  | 'lease-lost'
-  | 'declared-down'
-  | 'refused'
-  | 'gave-up-member'
-  | 'not-admitted'
+  'partition' | 'lease-refused' | 'lease-lost' | 'declared-down' | 'refused' | 'gave-up-member' | 'not-admitted'
 
 const UNKNOWN: Pick<MemberRecord, 'state' | 'opinion' | 'upNumber'> = { state: REMOVED, opinion: ALIVE, upNumber: 0 }
 

@@ -1,6 +1,6 @@
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Cbor } from '../../codec/cbor.ts'
 import { createSystem } from '../../create-system.ts'
 import type { MemberEventType } from '../../system/members.ts'
@@ -124,8 +124,8 @@ test('no member is down after a partition shorter than stableAfterMs', (t) => {
   t.false(anyoneDown(loop))
 })
 
-slowTest('only the side with the majority continues, and the other one stops (law 14)', (t) => {
-  fc.assert(
+slowTest('only the side with the majority continues, and the other one stops (law 14)', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 30 }), (seed, mask) => {
       const loop = settled(5, { seed, membership: QUICK })
       const side = (uid: string): boolean => ((mask >> Number(uid.slice(1))) & 1) === 1
@@ -458,8 +458,8 @@ const anyRecord: fc.Arbitrary<MemberRecord> = fc.record({
   opinion: fc.nat(2),
 })
 
-test('merge gives the same result for any order and repetition of records', (t) => {
-  fc.assert(
+test('merge gives the same result for any order and repetition of records', async (t) => {
+  await fc.assert(
     fc.property(
       fc.array(anyRecord, { minLength: 1, maxLength: 8 }),
       fc.array(fc.nat(), { maxLength: 12 }),
@@ -476,8 +476,8 @@ test('merge gives the same result for any order and repetition of records', (t) 
   t.pass()
 })
 
-test('merge never takes a member back to an earlier state', (t) => {
-  fc.assert(fc.property(anyRecord, anyRecord, (ours, theirs) => merge(ours, theirs).state >= ours.state))
+test('merge never takes a member back to an earlier state', async (t) => {
+  await fc.assert(fc.property(anyRecord, anyRecord, (ours, theirs) => merge(ours, theirs).state >= ours.state))
   t.pass()
 })
 
@@ -489,8 +489,8 @@ test('merge lets a later incarnation replace an older opinion', (t) => {
   t.false(memberOf(merge(gone, { ...gone, incarnation: 3, opinion: 0 })).reachable)
 })
 
-test('PartDigests differ in the part of a record that only one node has', (t) => {
-  fc.assert(
+test('PartDigests differ in the part of a record that only one node has', async (t) => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.string(), { minLength: 1, maxLength: 200 }), fc.nat(), (uids, at) => {
       const a = new PartDigests()
       const b = new PartDigests()
@@ -540,15 +540,15 @@ test('gossip is unchanged after encoding and decoding', (t) => {
   t.deepEqual(fromWire((arrived as Gossip).records[0]), record)
 })
 
-test('isGossip and fromWire reject invalid values', (t) => {
+test('isGossip and fromWire reject invalid values', async (t) => {
   const whole = toWire(record)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(8), fc.anything(), (at, wrong) => {
       const parsed = fromWire(whole.map((field, i) => (i === at ? wrong : field)))
       return parsed === null || fromWire(toWire(parsed)) !== null
     }),
   )
-  fc.assert(fc.property(fc.anything(), (wrong) => fromWire(wrong) === null))
+  await fc.assert(fc.property(fc.anything(), (wrong) => fromWire(wrong) === null))
   for (const wrong of [null, 1, {}, { kind: 'ping' }, { kind: 'x', from: 'a', number: 0, about: '', records: [] }]) {
     t.false(isGossip(wrong))
   }

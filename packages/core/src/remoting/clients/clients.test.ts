@@ -15,7 +15,7 @@ import { DIALECT } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   cbor,
   challenge,
@@ -486,7 +486,7 @@ for (const [what, first, second] of pairs) {
 test('a node proves the first of several secrets and accepts each, so they can be changed one node at a time', async (t) => {
   const lists = fc.uniqueArray(fc.constantFrom('a', 'b', 'c'), { minLength: 1 })
   await fc.assert(
-    fc.asyncProperty(lists, lists, async (ofDialler, ofOther) => {
+    fc.property(lists, lists, async (ofDialler, ofOther) => {
       const world = new World()
       const long = (list: readonly string[]): string[] => list.map((letter) => letter.repeat(16))
       const other = await world.node('a', { secret: long(ofOther) })

@@ -25,7 +25,7 @@ import { cachedBuild } from '@troupe/test-tools/cached-build'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   eventsOf,
   filled,
@@ -309,7 +309,7 @@ slowTest(
     const name = anyText.filter((text) => text !== '' && !(text in {}) && !text.startsWith('$'))
     const value = anyValue(fc.oneof(anyText, fc.date({ noInvalidDate: true }), fc.integer()))
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...all), name, value, async (there, name, payload) => {
+      fc.property(fc.constantFrom(...all), name, value, async (there, name, payload) => {
         const told = await world.during(there.ask(name, payload))
         t.true(isDeepStrictEqual(told, { name, payload }))
       }),
@@ -346,7 +346,7 @@ const anotherCopy = memoized(async () => {
     bundle: true,
     packages: 'external',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
   })
   return (await import(pathToFileURL(join(folder, 'index.mjs')).href)) as typeof core
 })

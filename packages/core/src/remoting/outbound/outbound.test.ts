@@ -1,6 +1,6 @@
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { UnawaitedAsks } from '../../actor/ask/answer.ts'
 import { PendingOffer } from '../../actor/ask/offer.ts'
 import { type Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
@@ -80,9 +80,9 @@ const told = fc.record({
   ),
 })
 
-test('a tell has the same bytes in the next frame as one from the queue', (t) => {
+test('a tell has the same bytes in the next frame as one from the queue', async (t) => {
   const batch = openBatch()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(told, { minLength: 1, maxLength: 12 }), fc.nat(70_000), (messages, acknowledged) => {
       const names = link()
       const taken = messages.filter(({ to, name, payload }) => {
@@ -104,10 +104,10 @@ function asked(timeoutMs: number): PendingAsk {
   return new PendingAsk(target('/a'), 'get', timeoutMs)
 }
 
-test('asks and answers have the same bytes in the next frame as those from the queue, and asks count as sent with it', (t) => {
+test('asks and answers have the same bytes in the next frame as those from the queue, and asks count as sent with it', async (t) => {
   const batch = openBatch()
   const numbers = fc.oneof(fc.nat(300), fc.nat(2 ** 32 - 1))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(told, numbers, numbers), { minLength: 1, maxLength: 12 }), (entries) => {
       const asks: PendingAsk[] = []
       const envelopes = entries.flatMap(([{ to, name, payload }, correlation, leftMs]): Envelope[] => {
@@ -508,9 +508,9 @@ function bytesOf(envelope: Envelope): string {
   return Buffer.from(bytes.subarray(start, end)).toString('latin1')
 }
 
-slowTest('four large messages at a time are sent in pieces, in turns, and arrive equal', (t) => {
+slowTest('four large messages at a time are sent in pieces, in turns, and arrive equal', async (t) => {
   const sizes = fc.array(fc.integer({ min: PIECE + 1, max: 9 * PIECE }), { minLength: 1, maxLength: 7 })
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, (lengths) => {
       const { reassembly } = started()
       const chunks = new ChunkSender(new Lanes(), new Backlog(new Traffic()))
@@ -722,8 +722,8 @@ const step = fc.tuple(
   fc.nat(4),
 )
 
-test('each system message arrives once and in order however often the link is lost, and none is kept', (t) => {
-  fc.assert(
+test('each system message arrives once and in order however often the link is lost, and none is kept', async (t) => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const sides = [new Side(), new Side()] as const
       for (const [what, isFirst, count] of steps) {

@@ -13,7 +13,7 @@ import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { cbor, Kind, type RawLink, type RawPeer, Tagged } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, type Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 
@@ -324,7 +324,7 @@ slowTest('a notice comes after all messages of the ended actor, however often th
 
 test('messages between two actors arrive in order and once, wherever the link is cut (law 1)', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.record({ messages: fc.integer({ min: 0, max: 30 }), waitMs: fc.nat(40), cut: fc.boolean() }), {
         minLength: 1,
         maxLength: 12,
@@ -363,7 +363,7 @@ test('messages between two actors arrive in order and once, wherever the link is
 
 test('a watch brings exactly one notice, wherever the link is cut and whenever the actor ends (law 10)', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.nat(30), { minLength: 1, maxLength: 8 }),
       fc.nat(8),
       fc.integer({ min: 1, max: 1_000_000 }),

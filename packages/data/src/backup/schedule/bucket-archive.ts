@@ -178,7 +178,7 @@ async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
   const part = new Uint8Array(PART_BYTES)
   let size = 0
   for await (const chunk of chunks)
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       const piece = chunk.subarray(offset, offset + PART_BYTES - size)
       part.set(piece, size)
       offset += piece.length

@@ -52,7 +52,7 @@ export function changeMap(control: ControlClient, change: MapChange): Promise<vo
 }
 
 async function swap(control: ControlClient, changes: readonly MapChange[]): Promise<void> {
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const current = (await control.ask('read', null)) as ShardMap
     let next = current
     for (const change of changes) {

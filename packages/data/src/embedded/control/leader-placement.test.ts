@@ -2,7 +2,7 @@ import { protocol } from '@troupe/core'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type EntitiesOptions, entity } from '../../index.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import { firstMap, type ShardMap } from '../../shards/shard-map.ts'
@@ -126,7 +126,7 @@ slowTest('idle entities run on one node, or on all with spread: true', async (t)
   t.is(await nodesWith({ spread: false }), 1)
 })
 
-test('spreadMoves ends at the most even placement, and also ends when moves to one node fail', (t) => {
+test('spreadMoves ends at the most even placement, and also ends when moves to one node fail', async (t) => {
   const nodes = ['a', 'b', 'c', 'd', 'e']
   const replicas = fc.shuffledSubarray(nodes, { minLength: 1, maxLength: 3 })
   const busiest = (leaders: readonly string[]): number =>
@@ -151,7 +151,7 @@ test('spreadMoves ends at the most even placement, and also ends when moves to o
     if (failing === null) t.is(busiest(leaders), Math.min(...placements(holders).map(busiest)))
   }
   const holders = fc.array(replicas, { minLength: 1, maxLength: 7 })
-  fc.assert(fc.property(holders, fc.option(fc.constantFrom(...nodes), { freq: 2 }), ends), {
+  await fc.assert(fc.property(holders, fc.option(fc.constantFrom(...nodes), { freq: 2 }), ends), {
     numRuns: times(100, 5_000),
     examples: [[['dab', 'ebc', 'ace'].map((held) => [...held]), 'b']],
   })

@@ -104,7 +104,7 @@ export class LeaderPlacement {
     if (this.#options.replicate.lead === undefined) return map
     // In a large cluster, the controller's node would lead a shard of each keyspace.
     const home = this.#holders.length < 2 * map.terms.copies ? this.#own : undefined
-    for (let shards = map.shards; ; ) {
+    for (let shards = map.shards; ;) {
       const loads = shards.map(({ number, copies, founders }): LedShard => {
         const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
         return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }

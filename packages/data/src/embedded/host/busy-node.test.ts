@@ -10,7 +10,7 @@ const WORKERS = 5_000
 async function duringBurst(system, work) {
   let [handled, isOver] = [0, false]
   const compute = () => {
-    for (const endMs = performance.now() + 1; !isOver && performance.now() < endMs; );
+    for (const endMs = performance.now() + 1; !isOver && performance.now() < endMs;);
     handled++
   }
   const workers = Array.from({ length: WORKERS }, () => system.spawn(actor('worker', () => ({ compute, ping() {} }))))

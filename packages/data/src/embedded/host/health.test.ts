@@ -277,7 +277,7 @@ slowTest(
 async function replaceDisk(cluster: StoreCluster, node: string, program: Program): Promise<void> {
   cluster.world.wipe(node)
   await cluster.start(node, program)
-  for (const untilMs = cluster.world.nowMs + 30_000; !(await cluster.health(node)).isReady; ) {
+  for (const untilMs = cluster.world.nowMs + 30_000; !(await cluster.health(node)).isReady;) {
     if (cluster.world.nowMs > untilMs) throw new Error(`${node} is not ready`)
     await cluster.world.advance(200)
   }

@@ -2,7 +2,7 @@ import { createSystem, InvalidOptionError } from '@troupe/core'
 import { machineOf } from '@troupe/strategies/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { store } from '../../index.ts'
 import { firstMap, groupsOf } from '../../shards/shard-map.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
@@ -32,7 +32,7 @@ function settled(map, options) {
 
 const loadOf = ({ shards }, node) => shards.filter(({ copies }) => copies.some((copy) => copy.node === node)).length
 
-test('a group spans as many zones and machines as possible, and equal nodes get equal shares', (t) => {
+test('a group spans as many zones and machines as possible, and equal nodes get equal shares', async (t) => {
   const places = fc.array(fc.tuple(fc.nat(3), fc.nat(1)), { minLength: 1, maxLength: 9 })
   const law = fc.property(places, fc.integer({ min: 1, max: 5 }), fc.boolean(), (places, copies, hasZones) => {
     const locations = places.map(([zone, machine], i) => ({
@@ -52,7 +52,7 @@ test('a group spans as many zones and machines as possible, and equal nodes get 
       for (const other of locations.filter(({ machine }) => machine === one.machine))
         t.true(loadOf(map, one.node) - loadOf(map, other.node) <= 1)
   })
-  fc.assert(law, { seed: 1, numRuns: 60 })
+  await fc.assert(law, { seed: 1, numRuns: 60 })
 })
 
 test('a group that shrinks gives up an offline replica before one that shares its zone', (t) => {

@@ -665,7 +665,7 @@ export class Replicas {
     running.meter ??= new LoadMeter(running.number)
     running.meter.add(load, clock.now())
     if (!clock.isCompared) return
-    for (let nextMs = load.nextExpiryMs; nextMs !== null && nextMs <= clock.wall(); )
+    for (let nextMs = load.nextExpiryMs; nextMs !== null && nextMs <= clock.wall();)
       nextMs = (await shard.ask('write', { kind: 'expire', nowMs: clock.wall() })) as number | null
   }
 }

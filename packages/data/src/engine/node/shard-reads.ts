@@ -66,7 +66,7 @@ export class ShardReads {
   async #listPart(shard: number, listing: Listing, untilMs?: number): Promise<Page> {
     const { partition, ranges } = this.#space
     const span = spanOf(shard, ranges.length)
-    for (let rest = listing; ; ) {
+    for (let rest = listing; ;) {
       const page = await this.#listRoot(shard, rest, untilMs)
       const rows = page.rows.filter(([key]) => isIn(span, partition.positionOf(key)))
       if (rows.length === 0 && page.next !== null) {

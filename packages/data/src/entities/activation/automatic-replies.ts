@@ -56,7 +56,7 @@ async function erase(activation: Activation, turn: Turn, previous: Erasure | und
 async function visitAll(activation: Activation, visit: Visit): Promise<void> {
   const { shard, key } = activation
   const range = idRows(key)
-  for (let start: string | null = range.start; start !== null; ) {
+  for (let start: string | null = range.start; start !== null;) {
     const page = await shard.listings.page(key, { ...range, start, reverse: false, limit: PAGE_ROWS })
     for (const [name, stored] of page.rows) if (keyOf(name) === key) visit(name, stored)
     await whenSaved(activation)

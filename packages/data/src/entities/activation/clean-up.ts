@@ -17,11 +17,11 @@ export async function sweepRows(activation: Activation): Promise<void> {
   const { collections } = activation.row
   if (collections?.startSweep() !== true) return
   const end = after(rowsOfEntity(key))
-  for (let clears = -1; clears !== collections.clears; ) {
+  for (let clears = -1; clears !== collections.clears;) {
     clears = collections.clears
     // Rows before this moment's generation are garbage only once the turn that ended theirs is saved.
     await new Promise<void>((resolve) => activation.gate.release(resolve))
-    for (let start: string | null = rowsOfEntity(key); start !== null; ) {
+    for (let start: string | null = rowsOfEntity(key); start !== null;) {
       const page = await shard.deletions.garbagePage(key, { start, end, reverse: false, limit: PAGE_ROWS })
       if (clears !== collections.clears) break
       const live = collections.generation === null ? null : generationRows(key, collections.generation)
@@ -56,7 +56,7 @@ export async function releaseMarks(activation: Activation): Promise<void> {
 /** Whether no outbox of a mark's span has a message for the entity at a path. False if that is unknown. */
 async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: string): Promise<boolean> {
   const router = own.types.joined.get(type)?.router
-  for (let position: string | null = from; position !== null && (to === null || position < to); ) {
+  for (let position: string | null = from; position !== null && (to === null || position < to);) {
     const claim: Claim | null = router === undefined ? null : await claimAt(own, router, position)
     if (claim === null) return false
     const span: Span | null = await claim.region

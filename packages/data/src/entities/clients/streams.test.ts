@@ -418,7 +418,7 @@ test('the long polls of a page of preview 2 get each change, and count as one fo
   const values = []
   let isFollowing = true
   void (async () => {
-    for (let seen = null; isFollowing; ) {
+    for (let seen = null; isFollowing;) {
       const shown = await gate.ask('follow', ['tea', 'raw', undefined, seen], { timeoutMs: 30_000 })
       if (shown === null) continue
       values.push(shown[1])

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { DataCodec, hash32, SeededRandom } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { query } from '../../index.ts'
 import { lmdbRows } from '../../rows/files/lmdb.ts'
 import { hashOf } from '../../rows/partition.ts'
@@ -50,9 +50,9 @@ function spy(cluster) {
   return seen
 }
 
-test('a replica of preview 2 gives each row of a collection the position of its entity', (t) => {
+test('a replica of preview 2 gives each row of a collection the position of its entity', async (t) => {
   const text = fc.array(fc.integer({ min: 0, max: 0xffff })).map((units) => String.fromCharCode(...units))
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, fc.oneof(text, fc.maxSafeNat()), (entity, collection, key) => {
       const generation = generationOf(hash32(entity), 1)
       const row = placed(collectionRows(entity, generation, collection) + encodedRowKey(key), entity)

@@ -109,7 +109,7 @@ export class Live<T> implements AsyncIterable<T> {
       'source' in values
         ? values.source
         : async (next, signal) => {
-            for (let seen: Seen | null = null; !signal.aborted; ) {
+            for (let seen: Seen | null = null; !signal.aborted;) {
               const shown = await values(seen, signal)
               if (shown === null) continue
               const latest = unpackForClient(shown)

@@ -44,7 +44,7 @@ export async function discardEverywhere(
   const missed = new Set<string>()
   const untilMs = system.clock.now() + MAX_TOTAL_MS
   let moved = 0
-  for (let before = -1; moved > before && !signal.aborted && system.clock.now() < untilMs; ) {
+  for (let before = -1; moved > before && !signal.aborted && system.clock.now() < untilMs;) {
     before = moved
     const regions = [router.self!, ...router.regions, ...system.findAll<Region>(regionProtocol(name))]
     const rounds = Array.from(new Map(regions.map((region) => [region.id, region])).values(), async (region) => {

@@ -149,7 +149,7 @@ export class Residents {
     if (isDone()) return
     const untilMs = system.clock.now() + timeoutMs
     const poll = async (): Promise<void> => {
-      for (let stillMs = 0; !isDone() && system.clock.now() < untilMs && stillMs < MAX_STILL_MS; )
+      for (let stillMs = 0; !isDone() && system.clock.now() < untilMs && stillMs < MAX_STILL_MS;)
         stillMs = (await pause(system, POLL_MS)) ? 0 : stillMs + POLL_MS
     }
     await new Promise<void>((resolve, reject) => {

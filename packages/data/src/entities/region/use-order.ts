@@ -36,7 +36,7 @@ export class UseOrder {
 
   /** The caller may delete the entity that it is visiting. */
   *[Symbol.iterator](): Generator<Runner> {
-    for (let runner = this.#oldest; runner !== null; ) {
+    for (let runner = this.#oldest; runner !== null;) {
       const { newer } = runner
       yield runner
       runner = newer

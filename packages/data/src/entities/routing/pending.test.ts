@@ -1,10 +1,10 @@
 // [slow]
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { Pending, PendingRequests } from './pending.ts'
 
-test('pending requests know the oldest ask or tell of each key, in any order of answers', (t) => {
+test('pending requests know the oldest ask or tell of each key, in any order of answers', async (t) => {
   const steps = fc.array(fc.tuple(fc.constantFrom('a', 'b'), fc.boolean(), fc.option(fc.nat())), { maxLength: 40 })
   const property = fc.property(steps, (all) => {
     const requests = new PendingRequests()
@@ -20,7 +20,7 @@ test('pending requests know the oldest ask or tell of each key, in any order of 
       }
     }
   })
-  fc.assert(property, { numRuns: 100 })
+  await fc.assert(property, { numRuns: 100 })
 })
 
 test('a slow request does not enlarge the row of another key in its shard', async (t) => {

@@ -97,7 +97,7 @@ export class Staging {
       return answer
     }
     const answers: Promise<boolean>[] = []
-    for (let offset = 0; offset < encoded.length || answers.length > 0; ) {
+    for (let offset = 0; offset < encoded.length || answers.length > 0;) {
       const window = Math.min(MAX_SLICES_IN_FLIGHT, 2 + Math.floor(lagOf(region) / SLICE_LAG_MS))
       for (; answers.length < window && offset < encoded.length; offset += SLICE_BYTES) answers.push(send(offset))
       if (!(await answers.shift()) || !isWanted()) return null

@@ -108,7 +108,7 @@ export class ClaimedShard {
   static async claim(type: HostedType, owner: ShardOwner, number: number, description?: string): Promise<ClaimedShard> {
     const fence = await type.shards.claim(number, description)
     const rows: Row[] = []
-    for (let start = SIDE_ROWS; ; ) {
+    for (let start = SIDE_ROWS; ;) {
       const page = await type.shards.list(number, { start, end: IDS, reverse: false, limit: PAGE_ROWS })
       rows.push(...page.rows)
       if (page.next === null) return new ClaimedShard(type, owner, { number, fence, spans: page.spans }, rows)

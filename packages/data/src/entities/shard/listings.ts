@@ -25,7 +25,7 @@ export class Listings {
   async *rows(start: string, end: string, firstRows: number = PAGE_ROWS): AsyncGenerator<Row, void, undefined> {
     const shard = this.#shard
     let limit = firstRows
-    for (let next: string | null = start; next !== null; ) {
+    for (let next: string | null = start; next !== null;) {
       const listing: Listing = { start: next, end, reverse: false, limit }
       const page: Page | null = await shard.type.retry(
         `list rows of shard ${shard.number}`,

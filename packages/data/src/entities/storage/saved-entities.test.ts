@@ -2,7 +2,7 @@
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { entity } from '../../index.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
@@ -148,7 +148,7 @@ async function pagesOf(cluster, options) {
   return pages
 }
 
-test('the rows of a sorted index compare like their values, and then like their keys', (t) => {
+test('the rows of a sorted index compare like their values, and then like their keys', async (t) => {
   const text = fc
     .array(fc.constantFrom('\0', '\x01', 'a', '\ud800', '\uffff'), { maxLength: 3 })
     .map((all) => all.join(''))
@@ -171,7 +171,7 @@ test('the rows of a sorted index compare like their values, and then like their 
     [[0], 'a'],
     [[-0], 'a'],
   ]
-  t.notThrows(() => fc.assert(fc.property(entry, entry, holds), { numRuns: 1_000, examples: [zeros] }))
+  await t.notThrowsAsync(fc.assert(fc.property(entry, entry, holds), { numRuns: 1_000, examples: [zeros] }))
 })
 
 slowTest('a sorted index lists and counts ranges in the order of its values', async (t) => {

@@ -221,7 +221,7 @@ export class SavedEntities {
       return page !== null && withEntities ? this.#withEntities(page, { ranges }, revisions, untilMs) : page
     }
     try {
-      for (let next: Listing | null = first; next !== null; ) {
+      for (let next: Listing | null = first; next !== null;) {
         const listing: Listing = next
         const page: MergedPage = await this.#retry(options, (untilMs) => pageOf(listing, untilMs))
         yield page.rows
@@ -279,7 +279,7 @@ export class SavedEntities {
     const collections: SavedActor['collections'][number][] = []
     const generation = row.collections?.generation ?? null
     if (generation !== null)
-      for (let start = generationRows(key, generation); collections.length < SHOWN; ) {
+      for (let start = generationRows(key, generation); collections.length < SHOWN;) {
         const [first] = new Map(await read(start, after(generationRows(key, generation)), false, 1)).keys()
         if (first === undefined) break
         const name = partsOfRow(first)!.collection

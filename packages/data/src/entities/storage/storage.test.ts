@@ -1,6 +1,6 @@
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
 import { unpackSource } from '../format/durable-message.ts'
@@ -36,7 +36,7 @@ test('each kind of row has the position of its entity', (t) => {
   }
 })
 
-test('the rows of an event log are its kept events, however few deletions fit a write', (t) => {
+test('the rows of an event log are its kept events, however few deletions fit a write', async (t) => {
   const step = fc.oneof(
     fc.record({ add: fc.integer({ min: 1, max: 9 }), keep: fc.integer({ min: 1, max: 9 }) }),
     fc.record({ deletions: fc.nat(4) }),
@@ -66,7 +66,7 @@ test('the rows of an event log are its kept events, however few deletions fit a 
     write(1_000)
     t.deepEqual(Object.fromEntries(rows), Object.fromEntries(expected))
   })
-  fc.assert(property, { numRuns: 300 })
+  await fc.assert(property, { numRuns: 300 })
 })
 
 test('an inbox knows the messages of a span that was split and merged again, by one mark', (t) => {

@@ -22,7 +22,7 @@ function sweepsOf(codec: EntityCodec): Sweeps {
   return {
     *candidates(machine, wallMs) {
       const end = alarmRow(Math.ceil(wallMs) + HORIZON_MS, '')
-      for (let start: string | null = ALARMS; start !== null; ) {
+      for (let start: string | null = ALARMS; start !== null;) {
         const { rows, next } = pageOf(machine, start, end)
         yield rows.map(([row]) => keyOf(row))
         start = next

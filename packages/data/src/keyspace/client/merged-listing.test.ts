@@ -45,7 +45,7 @@ function shardsOf(count, rows, { sizeOf = () => 10, hash = hashOf } = {}) {
 /** @param afterPage gets the keys so far */
 async function listed(shards, listing = ALL, merged = new MergedListing(), afterPage = () => {}) {
   const keys = []
-  for (let next = listing; next !== null; ) {
+  for (let next = listing; next !== null;) {
     const page = await merged.page(next, shards)
     if (page === null) continue
     keys.push(...page.rows.map(([key]) => key))

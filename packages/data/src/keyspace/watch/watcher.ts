@@ -164,7 +164,7 @@ export class Watcher {
     const { start, end } = this.#request
     let isResumed = run.saved !== null
     const cursor = run.cursors.get(shard) ?? (await this.#findPlace(run, shard))
-    for (let answeredMs = this.#ctx.clock.now(); cursor !== null && !run.isOver; ) {
+    for (let answeredMs = this.#ctx.clock.now(); cursor !== null && !run.isOver;) {
       const request = { shard, after: cursor.after, start, end, limit: LIMIT, isResumed }
       const answer = await this.#sources.changes(request)
       const isGone = this.#sources.hasEnded(shard)
@@ -215,7 +215,7 @@ export class Watcher {
     const pages = [...(run.listed.get(shard) ?? [])]
     run.listed.set(shard, pages)
     const { end } = this.#request
-    for (let start: string | null = pages.at(-1)?.next ?? this.#request.start; start !== null; ) {
+    for (let start: string | null = pages.at(-1)?.next ?? this.#request.start; start !== null;) {
       const listing: Listing = { start, end, reverse: false, limit: LIMIT }
       const page: Page | null = await this.#sources.rows(shard, listing)
       if (page === null) return null
@@ -251,7 +251,7 @@ export class Watcher {
   async #untilGiven(run: Run, transfer: number): Promise<void> {
     const sources = this.#sources
     let source: Awaited<ReturnType<Sources['sourceOf']>> = null
-    for (let knownMs = this.#ctx.clock.now(); !run.isOver && !run.given.delete(transfer); ) {
+    for (let knownMs = this.#ctx.clock.now(); !run.isOver && !run.given.delete(transfer);) {
       const isOpen = sources.map!.transfers.some((one) => one.transfer === transfer)
       if (isOpen || (source !== null && run.cursors.has(source.shard))) knownMs = this.#ctx.clock.now()
       if (this.#ctx.clock.now() - knownMs > SOURCE_MS) return this.#restart(run)

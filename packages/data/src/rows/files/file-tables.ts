@@ -285,7 +285,7 @@ export class FileTables implements RowTables, MachineFiles {
 
   /** Verifies unread rows too, because a new snapshot needs all of them. */
   *scrub(): Generator<number> {
-    for (let start: string | null = ''; start !== null && this.#file !== null && this.#closed === null; ) {
+    for (let start: string | null = ''; start !== null && this.#file !== null && this.#closed === null;) {
       try {
         start = this.#file.verify(start, SCRUBBED_BYTES)
       } catch (error) {

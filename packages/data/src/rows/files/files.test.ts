@@ -6,7 +6,7 @@ import { checksum, DataCodec } from '@troupe/core'
 import { anyCharacter } from '@troupe/test-tools/any-character'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RowsMachine } from '../machine/machine.ts'
 import type { Changes, Found, StoredRow } from '../operations.ts'
 import { byRange } from '../partition.ts'
@@ -67,7 +67,7 @@ const step = fc.oneof(
 
 slowTest('a table in a file has the entries of a map, before, during and after its flushes', async (t) => {
   const store = node().rows
-  const property = fc.asyncProperty(fc.array(fc.tuple(step, bound), { maxLength: 25, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(fc.tuple(step, bound), { maxLength: 25, size: 'max' }), async (steps) => {
     const tables = store.tables('k/a')
     const { rows } = tables
     const model = new Map<string, StoredRow>()

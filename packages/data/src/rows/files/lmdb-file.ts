@@ -97,7 +97,7 @@ export class LmdbFile implements RowFile {
   #readAt(target: Uint8Array, start: number, end: number, offset: number): void {
     // The descriptor may belong to another file by now.
     if (this.#phase === 'closed') throw new Error(`${this.name} is closed`)
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       let count: number
       try {
         count = this.#read(this.#descriptor, target, at, end - at, offset + at - start)
@@ -127,7 +127,7 @@ export class LmdbFile implements RowFile {
   }
 
   *reversed(end: string): Generator<FileEntry> {
-    for (const cursor = this.#cursorAt(end); cursor.move(-1); ) yield [cursor.key, cursor.value]
+    for (const cursor = this.#cursorAt(end); cursor.move(-1);) yield [cursor.key, cursor.value]
   }
 
   keyAfter(start: string, count: number): string | undefined {
@@ -172,7 +172,7 @@ export class LmdbFile implements RowFile {
     const source = changes[Symbol.iterator]()
     this.#isWriting = true
     try {
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const step = takeStep(source, isAppend ? STEP.appends : STEP.changes)
         isDone = step.isLast
         this.#commit(step.changes, isAppend)
@@ -293,7 +293,7 @@ function takeStep(
   maxChanges: number,
 ): { readonly changes: readonly Change[]; readonly isLast: boolean } {
   const changes: Change[] = []
-  for (let bytes = 0; changes.length < maxChanges && bytes < STEP.bytes; ) {
+  for (let bytes = 0; changes.length < maxChanges && bytes < STEP.bytes;) {
     const next = source.next()
     if (next.done === true) return { changes, isLast: true }
     changes.push(next.value)

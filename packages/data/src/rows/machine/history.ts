@@ -162,7 +162,7 @@ export class History {
   #placeAfter(revision: number): number {
     let low = this.#first
     // The index is in low..high.
-    for (let high = this.#records.length; low < high; ) {
+    for (let high = this.#records.length; low < high;) {
       const middle = (low + high) >>> 1
       if (this.#records[middle]!.revision > revision) high = middle
       else low = middle + 1

@@ -23,9 +23,7 @@ const CHANGED = 1
 
 /** A part of a snapshot after its header. */
 export type Part =
-  | PackedRow
-  | readonly [kind: typeof HISTORY, record: ChangeRecord]
-  | readonly [kind: typeof CHANGED, entry: string]
+  PackedRow | readonly [kind: typeof HISTORY, record: ChangeRecord] | readonly [kind: typeof CHANGED, entry: string]
 
 /** A shard at one moment. */
 export interface FrozenShard {

@@ -1,6 +1,6 @@
 import { ActorFailedError, actor, protocol, type Ref, ReplyError } from '@troupe/core'
 import type { Assertions, TestFunction } from '@troupe/core/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { failure, type RouterStage, routerStage, type Work } from '../../testing/router-stage.ts'
 import { within } from '../../testing/within.ts'
 import {
@@ -84,7 +84,7 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
     const picks = fc.array(fc.option(fc.string(), { nil: undefined }), { minLength: 1, maxLength: 30 })
     const kinds: readonly (() => BalancingStrategy)[] = [() => new RoundRobin(), () => new HashBalancing()]
     await fc.assert(
-      fc.asyncProperty(picks, fc.constantFrom(...kinds), async (keys, make) => {
+      fc.property(picks, fc.constantFrom(...kinds), async (keys, make) => {
         const before = workers.length
         const router = start(size, { strategy: make(), key: (_name, text) => keys[Number(text)] })
         keys.forEach((_key, i) => {

@@ -17,7 +17,7 @@ import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { failure, type RouterStage, routerStage, Work, type Worker, workerOf } from '../../testing/router-stage.ts'
 import { within } from '../../testing/within.ts'
 import {
@@ -427,7 +427,7 @@ test('a pool reaches the last size after any sequence of resizes, and handles ev
     fc.record({ ms: fc.nat(20) }),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 20 }), async (steps) => {
       const { runtime, system, definition, workers, deadLetters } = await routerStage()
       const router = system.spawn(pool(definition, { size: 2, strategy: new RoundRobin() }))
       let size = 2

@@ -1,7 +1,7 @@
 import { InvalidOptionError, SeededRandom } from '@troupe/core'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { balancingContract } from '../../testing.ts'
 import {
   Aperture,
@@ -43,8 +43,8 @@ balancingContract(test, 'peak ewma', () => new PeakEwma(seeded()))
 balancingContract(test, 'prequal', () => new Prequal(seeded()))
 balancingContract(test, 'least loaded', () => new LeastLoaded(seeded()))
 
-test('round robin: no target is ever two requests ahead of another', (t) => {
-  fc.assert(
+test('round robin: no target is ever two requests ahead of another', async (t) => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.nat(200), (size, requests) => {
       const hits = deal(new RoundRobin(), equal(size), requests)
       return Math.max(...hits) - Math.min(...hits) <= 1
@@ -85,8 +85,8 @@ for (const [weights, order] of [
   })
 }
 
-test('weighted: each target gets exactly its weight in every round of all weights', (t) => {
-  fc.assert(
+test('weighted: each target gets exactly its weight in every round of all weights', async (t) => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 8 }), (weights) => {
       const total = weights.reduce((sum, weight) => sum + weight)
       const strategy = new Weighted()
@@ -107,9 +107,9 @@ test('random: 100,000 picks fit the weights by chi-square, below the 99.9 % poin
   t.true(chiSquare(uniform, [1, 2, 3, 4, 10]) > 1_000)
 })
 
-test('least connections: picks a target no other one is less loaded than, for its weight', (t) => {
+test('least connections: picks a target no other one is less loaded than, for its weight', async (t) => {
   const target = fc.record({ weight: fc.integer({ min: 1, max: 9 }), inFlight: fc.nat(9) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(target, { minLength: 1, maxLength: 8 }), fc.nat(20), (given, picks) => {
       const targets = given.map((each, i) => ({ ...each, id: `${i}` }))
       const strategy = new LeastConnections()
@@ -121,9 +121,9 @@ test('least connections: picks a target no other one is less loaded than, for it
   t.deepEqual(deal(new LeastConnections(), equal(3), 9), [3, 3, 3], 'equal ones come in turn')
 })
 
-test('least connections: equally busy targets are picked in turn by weight', (t) => {
+test('least connections: equally busy targets are picked in turn by weight', async (t) => {
   const weight = fc.integer({ min: 1, max: 9 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(weight, { minLength: 1, maxLength: 8 }), fc.nat(40), (weights, picks) => {
       const targets = weights.map((weight, i) => ({ id: `${i}`, weight, inFlight: 0 }))
       const one = new LeastConnections()
@@ -451,8 +451,8 @@ const byKey: Record<string, () => BalancingStrategy> = {
 for (const [name, make] of Object.entries(byKey)) {
   balancingContract(test, name, make)
 
-  test(`${name}: equal keys go to the same target for every caller, whatever the order of its list`, (t) => {
-    fc.assert(
+  test(`${name}: equal keys go to the same target for every caller, whatever the order of its list`, async (t) => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.array(fc.string(), { maxLength: 60 }), (size, keys) => {
         const one = make()
         const other = make()

@@ -142,7 +142,7 @@ export class KeyTable {
     this.#buckets = new Int32Array(buckets)
     this.#mask = buckets - 1
     for (const first of before) {
-      for (let slot = first; slot !== 0; ) {
+      for (let slot = first; slot !== 0;) {
         const next = this.#records[(slot << 1) | 1]!
         this.#chain(slot, this.#records[slot << 1]!)
         slot = next

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { createSystem, InvalidOptionError } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { registerCompletionHandler } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Redis } from 'ioredis'
 import { Redis as Valkey } from 'iovalkey'
 import { Client as Memjs } from 'memjs'
@@ -293,7 +293,7 @@ redisTest('two pairs of namespace and key share an entry only if they are equal'
   const client = await redis()
   const text = fc.string({ unit: fc.constantFrom('a', ':', '\0', '\x01', '\x02', '*'), maxLength: 4 })
   const place = fc.tuple(text, text).map(([namespace, key]) => ({ namespace: `n${namespace}`, key }))
-  const property = fc.asyncProperty(place, place, async (one, other) => {
+  const property = fc.property(place, place, async (one, other) => {
     fc.pre(one.namespace !== other.namespace || one.key !== other.key)
     const [first, second] = [one, other].map(({ namespace }) => new RedisStore({ client, namespace, ...patient }))
     await first!.set(one.key, 1, NEVER, 0)

@@ -10,7 +10,7 @@ import { InvalidOptionError } from '@troupe/core'
 import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-programs'
 import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type CacheStep, PolicyStage } from '../../testing/policy-stage.ts'
 import { cacheStoreContract, evictionContract } from '../../testing.ts'
 import { Contest } from '../eviction/adaptive.ts'
@@ -183,14 +183,14 @@ test('a policy gets hashes that fit into an Int32Array', (t) => {
   t.deepEqual(told, [...Int32Array.from(told)])
 })
 
-test('expiring returns the number of entries that expire, and their mean time to live', (t) => {
+test('expiring returns the number of entries that expire, and their mean time to live', async (t) => {
   const step = fc.record({
     what: fc.constantFrom('set', 'set', 'expire', 'delete', 'get'),
     key: fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f'),
     ttlMs: fc.constantFrom(1, 5, 50, 1_000_000, NEVER),
     passedMs: fc.nat(9),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const store = new MemoryStore<number>({ policy: 'lru', maxEntries: 4 })
       let nowMs = 1_700_000_000_000
@@ -216,7 +216,7 @@ const crowd = Array.from({ length: 10_000 }, (_, i) => `k${i}`)
   .filter((key) => (keyHash(key) & 127) === 0)
   .slice(0, 40)
 
-test('a key table behaves like a Map, with short, long and colliding keys', (t) => {
+test('a key table behaves like a Map, with short, long and colliding keys', async (t) => {
   const key = fc.oneof(
     fc.constantFrom(...crowd),
     fc.nat(20).map(String),
@@ -224,7 +224,7 @@ test('a key table behaves like a Map, with short, long and colliding keys', (t) 
     fc.string({ maxLength: 2 }),
   )
   const step = fc.record({ key, does: fc.constantFrom('add', 'add', 'remove', 'find') })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const table = new KeyTable()
       const twin = new Map<string, number>()
@@ -273,14 +273,14 @@ slowTest('keyHash gives whole numbers distinct hashes, and spreads the bits of a
 
 cacheStoreContract(test, 'memory', async () => ({ store: new MemoryStore() }))
 
-test('memory: with the policy lru a store behaves like a list sorted by last use', (t) => {
+test('memory: with the policy lru a store behaves like a list sorted by last use', async (t) => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f')
   const action = fc.oneof(
     fc.record({ get: key }),
     fc.record({ set: key, size: fc.nat(12) }),
     fc.record({ remove: key }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 80 }), (actions) => {
       const store = new MemoryStore<number>({
         policy: 'lru',
@@ -342,8 +342,8 @@ const history = fc.record({ maxEntries: fc.integer({ min: 1, max: 8 }), steps: f
 for (const [name, make] of Object.entries(evictionPolicies)) {
   evictionContract(test, name, make)
 
-  test(`${name}: lists exactly the held slots after each step`, (t) => {
-    for (const { maxEntries, steps } of fc.sample(history, { seed: 1, numRuns: times(40, 2_000) })) {
+  test(`${name}: lists exactly the held slots after each step`, async (t) => {
+    for (const { maxEntries, steps } of await fc.sample(history, { seed: 1, numRuns: times(40, 2_000) })) {
       const stage = new PolicyStage(make(), maxEntries)
       for (const step of steps) {
         stage.take(step)
@@ -388,8 +388,8 @@ const twins: readonly [
 ]
 
 for (const [make, onUse, evict] of twins) {
-  test(`${make().name}: evicts the same entries as a list`, (t) => {
-    fc.assert(
+  test(`${make().name}: evicts the same entries as a list`, async (t) => {
+    await fc.assert(
       fc.property(history, ({ maxEntries, steps }) => {
         const stage = new PolicyStage(make(), maxEntries)
         const list: Twin[] = []
@@ -454,9 +454,9 @@ test('adaptive: misses hardly more than the best of three policies, also after t
   t.true(misses(adaptive(), 50, changing) < 7_000)
 })
 
-test('two queues: slots lists all held entries after any changes of the manner', (t) => {
+test('two queues: slots lists all held entries after any changes of the manner', async (t) => {
   const manner = fc.constantFrom<Manner>('recency', 'trial', 'steady')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(manner, history), { maxLength: 4 }), (phases) => {
       const policy = new TwoQueues('steady')
       const stage = new PolicyStage(policy, 6)
@@ -482,9 +482,9 @@ test('a contest changes its leader after more than three standard deviations, an
   t.is(contest.leader(1), 0)
 })
 
-test('a timing wheel returns each slot in the millisecond in which it is due, and no removed one', (t) => {
+test('a timing wheel returns each slot in the millisecond in which it is due, and no removed one', async (t) => {
   const far = fc.oneof(fc.nat(100), fc.nat(10_000), fc.nat(20_000_000), fc.nat(2_000_000_000))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(far, { maxLength: 30 }), fc.array(far, { maxLength: 12 }), (times, jumps) => {
       const wheel = new TimingWheel(0)
       wheel.reserve(times.length)
@@ -807,7 +807,7 @@ test('tiers: a get returns the last value written or nothing, also with a slow l
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e')
   const step = fc.record({ key, does: fc.constantFrom('get', 'get', 'get', 'set', 'delete'), waits: fc.boolean() })
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), fc.boolean(), async (steps, writeThrough) => {
+    fc.property(fc.array(step, { maxLength: 60 }), fc.boolean(), async (steps, writeThrough) => {
       const below = slow(new MemoryStore({ maxEntries: 4 }))
       const store = tiered<number>({ maxEntries: 2 }, below, { writeThrough })
       const last = new Map<string, number | undefined>()

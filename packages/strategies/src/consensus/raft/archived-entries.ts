@@ -18,7 +18,7 @@ export async function replayArchive(
   codec: DataCodec,
   pause: Pause,
 ): Promise<void> {
-  for (let next = range.after + 1; next <= range.to; ) {
+  for (let next = range.after + 1; next <= range.to;) {
     const batch = await archive.read(next)
     if (batch === null) throw new RaftStorageDamagedError('snapshot', `lacks the archived entry ${next}`)
     for (const { change, data, index } of batch.entries)

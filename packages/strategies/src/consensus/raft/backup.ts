@@ -296,7 +296,7 @@ async function* rowsIn(backup: StateChunks, afterEnd: 'ignored' | 'refused'): Ro
     size += piece.length
     if (size < neededBytes) continue
     let rest = joined(parts)
-    for (neededBytes = HEAD_BYTES; rest.length >= neededBytes; ) {
+    for (neededBytes = HEAD_BYTES; rest.length >= neededBytes;) {
       const length = lengthAt(new DataView(rest.buffer, rest.byteOffset), 0, place)
       if (length === null) throw damaged()
       neededBytes = length

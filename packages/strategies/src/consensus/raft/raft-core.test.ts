@@ -1,6 +1,6 @@
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Cluster, ELECTION_MS } from '../../testing/raft/cluster.ts'
 import { Walk } from '../../testing/raft/walk.ts'
 import {
@@ -601,9 +601,9 @@ function decides(configuration: Configuration, ids: readonly string[]): boolean 
   return voteResult(configuration, (id) => ids.includes(id)) === 'won'
 }
 
-test('any two majorities before and after a change have a member in common (Ongaro 2014, 4.1 and 4.3)', (t) => {
+test('any two majorities before and after a change have a member in common (Ongaro 2014, 4.1 and 4.3)', async (t) => {
   const groups = IDS.reduce<string[][]>((sets, id) => sets.concat(sets.map((set) => [...set, id])), [[]])
-  fc.assert(
+  await fc.assert(
     fc.property(begin, fc.array(change, { maxLength: 8 }), (first, changes) => {
       const path = pathOf(first, changes)
       return path.every((next, i) => {
@@ -618,8 +618,8 @@ test('any two majorities before and after a change have a member in common (Onga
   t.pass()
 })
 
-test('a configuration always has a voter, and no member has two roles', (t) => {
-  fc.assert(
+test('a configuration always has a voter, and no member has two roles', async (t) => {
+  await fc.assert(
     fc.property(begin, fc.array(change, { maxLength: 8 }), (first, changes) =>
       pathOf(first, changes).every((configuration) => {
         const { voters, learners, nextLearners } = configuration
@@ -658,9 +658,9 @@ function isMajority(set: readonly string[], agrees: (id: string) => boolean): bo
   return set.length === 0 || set.filter(agrees).length * 2 > set.length
 }
 
-test('committedBy returns the last entry that a majority of each set has', (t) => {
+test('committedBy returns the last entry that a majority of each set has', async (t) => {
   const matches = fc.array(fc.nat(9), { minLength: SEVEN.length, maxLength: SEVEN.length })
-  fc.assert(
+  await fc.assert(
     fc.property(anyConfiguration, matches, (sets, match) => {
       const matchOf = (id: string): number => match[SEVEN.indexOf(id)]!
       let last = 0
@@ -672,9 +672,9 @@ test('committedBy returns the last entry that a majority of each set has', (t) =
   t.pass()
 })
 
-test('an election is won or lost as soon as no missing answer can change the result', (t) => {
+test('an election is won or lost as soon as no missing answer can change the result', async (t) => {
   const votes = fc.array(fc.constantFrom(true, false, undefined), { minLength: SEVEN.length, maxLength: SEVEN.length })
-  fc.assert(
+  await fc.assert(
     fc.property(anyConfiguration, votes, (sets, vote) => {
       const ends = (missing: boolean): boolean => {
         const agrees = (id: string): boolean => vote[SEVEN.indexOf(id)] ?? missing

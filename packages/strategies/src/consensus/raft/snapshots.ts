@@ -224,7 +224,7 @@ export class Snapshots {
    */
   async #watchSize(): Promise<void> {
     const { log } = this.#core
-    for (let checked = -1; checked !== log.applied || this.#isSaving || log.isInstalling; ) {
+    for (let checked = -1; checked !== log.applied || this.#isSaving || log.isInstalling;) {
       const before = log.applied
       await this.#ctx.sleep(QUIET_MS)
       if (this.#isSaving || log.isInstalling) continue
@@ -417,7 +417,7 @@ export class Snapshots {
   #abortWhenIdle(incoming: Incoming): void {
     this.#ctx.task(async () => {
       try {
-        for (let isActive = true; isActive && this.#incoming === incoming; ) {
+        for (let isActive = true; isActive && this.#incoming === incoming;) {
           const { place } = incoming
           const sinceMs = this.#ctx.clock.now()
           await this.#ctx.sleep(2 * PIECE_MS)

@@ -139,7 +139,7 @@ export class Uploader {
     }
     const inFlight: Promise<number>[] = []
     let window = 1
-    for (let next = 0; next < last || inFlight.length > 0; ) {
+    for (let next = 0; next < last || inFlight.length > 0;) {
       while (next < last && inFlight.length < window) inFlight.push(this.#timed(send(next++)))
       const tookMs = await inFlight.shift()!
       const allowedMs = this.#client.withLags(PART_MS)

@@ -1,14 +1,14 @@
 import { anyValue } from '@troupe/test-tools/any-value'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { codec, copyOf } from './program.ts'
 
 const passed = (value: unknown): unknown => codec.decode(codec.encode(value).slice())
 
-test('the copy of a result equals the one that the codec makes', (t) => {
+test('the copy of a result equals the one that the codec makes', async (t) => {
   const plain = fc.oneof(fc.constantFrom(undefined, null, true, -0, 2 ** 53, -(2 ** 31) - 1), fc.double(), fc.string())
   const values = fc.oneof(anyValue(plain), anyValue(fc.oneof(plain, fc.bigInt(), fc.date({ noInvalidDate: true }))))
-  fc.assert(fc.property(values, (value) => void t.deepEqual(copyOf([value]), passed([value]))))
+  await fc.assert(fc.property(values, (value) => void t.deepEqual(copyOf([value]), passed([value]))))
 
   const unusual = [
     { zero: -0, holes: new Array(2), [Symbol('hidden')]: 1 },

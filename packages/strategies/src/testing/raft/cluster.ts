@@ -52,7 +52,7 @@ export class Cluster {
 
   /** Does what `ready` says, until nothing moves. */
   settle(): void {
-    for (let isIdle = false; !isIdle; ) {
+    for (let isIdle = false; !isIdle;) {
       isIdle = true
       for (const core of this.#cores.values()) {
         for (let ready = core.ready(this.nowMs); ready !== null; ready = core.ready(this.nowMs)) {
@@ -81,7 +81,7 @@ export class Cluster {
 
   /** Time passes, with all timers on time. */
   pass(ms: number): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs++
       for (const core of this.#cores.values()) if (core.deadline <= this.nowMs) core.advance(this.nowMs)
       this.settle()

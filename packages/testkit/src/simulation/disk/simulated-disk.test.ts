@@ -17,7 +17,7 @@ import { anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { within } from '../../within.ts'
 import { DiskAtlas } from './disk-atlas.ts'
 import type { DiskEvent } from './disk-event.ts'
@@ -518,8 +518,8 @@ interface Reference {
   lowest: number
 }
 
-test('synced data survives any crash; each other page is kept, lost or torn', (t) => {
-  fc.assert(
+test('synced data survives any crash; each other page is kept, lost or torn', async (t) => {
+  await fc.assert(
     fc.property(fc.nat(), weights, steps, (seed, fates, steps) => {
       const random = new SeededRandom(seed)
       const file = new StoredFile('log')
@@ -684,14 +684,14 @@ function equal(a: Uint8Array, b: Uint8Array): boolean {
 
 const NODES = ['a', 'b', 'c', 'd', 'e']
 
-test('the atlas keeps each page intact on a majority of the nodes', (t) => {
+test('the atlas keeps each page intact on a majority of the nodes', async (t) => {
   const step = fc.record({
     node: fc.constantFrom(...NODES),
     file: fc.constantFrom('x', 'y'),
     pages: fc.uniqueArray(fc.nat(2), { minLength: 1 }),
     does: fc.constantFrom('claim' as const, 'claim' as const, 'release' as const),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('node', 'file', 'page'), fc.array(step, { maxLength: 60 }), (unit, steps) => {
       const atlas = new DiskAtlas({ nodes: NODES, unit: unit as 'page' })
       // Reference model: a list of damaged pages, compared by the unit of the atlas.
@@ -810,7 +810,7 @@ slowTest('a delivery log on disk has all durable messages after each crash, in o
 
 slowTest('a delivery log restores any payload after a crash', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(anyValue(anyText), { maxLength: 5 }), async (payloads) => {
+    fc.property(fc.array(anyValue(anyText), { maxLength: 5 }), async (payloads) => {
       const { disk, open, run } = logStage(1)
       const log = open<unknown>()
       await run(log.load())

@@ -319,7 +319,7 @@ export class JobStore {
   /** The ready job that has waited longest. It is the first of its priority. */
   async oldest(): Promise<StoredJob | undefined> {
     const heads: { readonly value: string }[] = []
-    for (let start = 0; ; ) {
+    for (let start = 0; ;) {
       const [head] = await this.#ready.list({ start, limit: 1 })
       if (head === undefined) return (await this.#load(heads)).sort((a, b) => a.atMs - b.atMs)[0]
       heads.push(head)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { evenStarts, fractionOf } from '../../../rows/partition.ts'
 import { evenShares } from './key-shares.ts'
 
@@ -30,13 +30,13 @@ function settle(count: number, owners: readonly number[]): { rounds: number; wid
   return { rounds, widest: Math.max(...shares.values()) }
 }
 
-test('the moves end, and leave no node with over 1.2 times its share of the keys (P2, P8)', (t) => {
+test('the moves end, and leave no node with over 1.2 times its share of the keys (P2, P8)', async (t) => {
   const owners = fc.array(fc.nat(23), { minLength: 1, maxLength: 16 })
   const isEven = (count: number, first: number[]): boolean => {
     const { rounds, widest } = settle(count, first)
     return rounds < 100 && widest <= 1.2001
   }
-  t.notThrows(() => fc.assert(fc.property(fc.integer({ min: 1, max: 24 }), owners, isEven)))
+  await t.notThrowsAsync(fc.assert(fc.property(fc.integer({ min: 1, max: 24 }), owners, isEven)))
 })
 
 test('each round doubles the nodes in use', (t) => {

@@ -194,7 +194,7 @@ export class MultiWriterRows
     const wasRestoring = this.#isRestoring
     const result = this.#rows.apply(operation)
     if (!wasRestoring || this.#isRestoring) return result
-    for (let start: string | null = ''; start !== null; ) {
+    for (let start: string | null = ''; start !== null;) {
       const page = this.#rows.query({ kind: 'list', start, end: null, reverse: false, limit: PAGE_ENTRIES }) as Page
       start = page.next
       for (const [key, { value }] of page.rows) {

@@ -122,7 +122,7 @@ export class Page {
   /** The index of the first node from `from` on whose key is not less than a key; `count` if there is none. */
   search(key: Key, from: number): number {
     let low = from
-    for (let high = this.count; low < high; ) {
+    for (let high = this.count; low < high;) {
       const middle = (low + high) >> 1
       if (this.compare(this.node(middle), key) < 0) low = middle + 1
       else high = middle
@@ -253,7 +253,7 @@ export function writeKey(key: string, target: Uint8Array, start: number): number
 
 export function readKey(bytes: Uint8Array, start: number, end: number): string {
   const units: number[] = []
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const first = bytes[at++]!
     if (first < 0x80) units.push(first)
     else if (first < 0xe0) units.push(((first & 0x1f) << 6) | (bytes[at++]! & 0x3f))

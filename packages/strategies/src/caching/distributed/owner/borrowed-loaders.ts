@@ -31,7 +31,7 @@ export class BorrowedLoaders {
     }
     const loadMany: Loader['loadMany'] = async (keys) => {
       const tried = new Set<string>()
-      for (let ref = first; ; ) {
+      for (let ref = first; ;) {
         tried.add(ref.id)
         try {
           const lent = await this.#ask(ref, keys)

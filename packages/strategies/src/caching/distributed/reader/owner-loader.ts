@@ -83,7 +83,7 @@ export class OwnerLoader {
     let missing = keys
     let fresh: readonly string[] = []
     let reply: FetchReply | undefined
-    for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut; ) {
+    for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut;) {
       const { abandoned, over, abort } = reading.load
       if (abandoned || over || this.#ctx.signal.aborted) throw abort.signal.reason
       if (!owner.isCurrent) {

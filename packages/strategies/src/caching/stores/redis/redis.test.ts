@@ -8,6 +8,7 @@ import { addRedisReplica, hasRedis, startRedis, startRedisCluster } from '@troup
 import { releasedProgram } from '@troupe/test-tools/released-program'
 import test from 'ava'
 import { Cluster, Redis } from 'ioredis'
+import * as ioredis5 from 'ioredis-5'
 import { Redis as Valkey, Cluster as ValkeyCluster } from 'iovalkey'
 import { createCluster } from 'redis'
 import * as redis6 from 'redis-6'
@@ -252,6 +253,7 @@ for (const isAddedLater of [false, true])
 
 const clusterClients = {
   ioredis: (options) => closedLater(new Cluster([addressOf(masters[0])], { keyPrefix: 'app:', ...options })),
+  'ioredis 5': () => closedLater(new ioredis5.Cluster([addressOf(masters[0])], { keyPrefix: 'app:' })),
   iovalkey: () => closedLater(new ValkeyCluster([addressOf(masters[0])], { keyPrefix: 'app:' })),
   'node-redis': async () =>
     closedLater(await createCluster({ rootNodes: [{ socket: addressOf(masters[0]) }] }).connect()),
@@ -359,6 +361,7 @@ const onServer = () => ({ socket: addressOf(server) })
 const prefixingClients = {
   ioredis: (keyPrefix) => new Redis({ ...addressOf(server), keyPrefix }),
   'ioredis that pipelines': (keyPrefix) => new Redis({ ...addressOf(server), keyPrefix, enableAutoPipelining: true }),
+  'ioredis 5': (keyPrefix) => new ioredis5.Redis({ ...addressOf(server), keyPrefix }),
   iovalkey: (keyPrefix) => new Valkey({ ...addressOf(server), keyPrefix }),
   'node-redis': (keyPrefix) => redis6.createClient({ ...onServer(), keyPrefix }).connect(),
   'node-redis, as bytes': (text) => redis6.createClient({ ...onServer(), keyPrefix: Buffer.from(text) }).connect(),

@@ -4,14 +4,7 @@ import type { TermStart } from './term-starts.ts'
 
 /** Messages between members of a group: plain data, with the term of the sender. */
 export type RaftMessage =
-  | AppendRequest
-  | AppendReply
-  | Heartbeat
-  | HeartbeatReply
-  | VoteRequest
-  | VoteReply
-  | InstallRequest
-  | TimeoutNow
+  AppendRequest | AppendReply | Heartbeat | HeartbeatReply | VoteRequest | VoteReply | InstallRequest | TimeoutNow
 
 interface Addressed {
   readonly from: string

@@ -30,7 +30,7 @@ export class SalvagedGroup {
     const last = entries.at(-1) ?? previous
     if (saved !== undefined) this.saved.push(saved)
     if (kind === 'reset') this.entries.clear()
-    if (kind === 'write') for (let index = last.index + 1; this.entries.delete(index); ) index++
+    if (kind === 'write') for (let index = last.index + 1; this.entries.delete(index);) index++
     for (const entry of linkedEntriesOf(step)) this.entries.set(entry.index, entry)
     const showsEnd = kind !== 'copy' || entries.length === 0
     if (showsEnd) this.mayLackEnd = false

@@ -94,7 +94,7 @@ export function* recordsIn(
   file: Uint8Array,
   from = 0,
 ): Generator<FileRecord & { readonly at: number }> {
-  for (let at = file.indexOf(MARK >> 8, from); at !== -1; ) {
+  for (let at = file.indexOf(MARK >> 8, from); at !== -1;) {
     const record = recordAt(codec, file, at)
     if (record !== null) yield { ...record, at }
     at = file.indexOf(MARK >> 8, record?.end ?? at + 1)
@@ -104,7 +104,7 @@ export function* recordsIn(
 /** The length of the valid records at the start of a file. */
 export function intactBytesOf(file: Uint8Array): number {
   const view = new DataView(file.buffer, file.byteOffset, file.length)
-  for (let end = 0; ; ) {
+  for (let end = 0; ;) {
     const length = lengthAt(view, end)
     if (length === null || end + length > file.length || !hasValidChecksum(file.subarray(end, end + length))) return end
     end += length

@@ -62,7 +62,7 @@ export class Scrubber {
   }
 
   async #check(file: ScrubbedFile, sleep: Sleep): Promise<string | null> {
-    for (let at = 0, length = CHUNK_BYTES; at < file.sizeBytes; ) {
+    for (let at = 0, length = CHUNK_BYTES; at < file.sizeBytes;) {
       const wanted = Math.min(length, file.sizeBytes - at)
       const bytes = await file.read(at, wanted)
       if (bytes === null) return null

@@ -252,7 +252,7 @@ export class SnapshotFiles {
 
   async *#stateOf(kept: Kept): AsyncGenerator<Uint8Array> {
     try {
-      for (let at = kept.stateAt; ; ) {
+      for (let at = kept.stateAt; ;) {
         const { value, data, end } = await readRecord(this.#codec, kept.file, kept.name, at)
         if (value === 'end') return
         yield data
@@ -303,7 +303,7 @@ export class SmallState {
   /** Reads until the end, or more than `smallBytes`; nothing if that is 0. */
   static async read(state: StateChunks, smallBytes: number): Promise<SmallState> {
     const small = new SmallState(state)
-    for (let bytes = 0; bytes < smallBytes && !small.isWhole; ) {
+    for (let bytes = 0; bytes < smallBytes && !small.isWhole;) {
       const { done, value } = await small.#rest.next()
       small.isWhole = done === true
       if (done === true) break
