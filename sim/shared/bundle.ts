@@ -47,7 +47,8 @@ ${start}(() => import(${JSON.stringify(path)}), ${JSON.stringify(constant)})`,
       bundle: true,
       format: 'esm',
       platform: 'node',
-      target: 'node26',
+      // The command `determinism` compares the hashes with those of older releases.
+      target: 'node20',
       sourcemap: true,
       conditions: ['@troupe/source'],
       // A scenario outside of this repository also imports its packages.
