@@ -72,12 +72,12 @@ export class Broker {
 
   /** Tries each configured server once. @throws {Error} with the failure of each server, and the way out */
   async connect(): Promise<void> {
-    const { connect } = await loadClient()
+    const client = await loadClient()
     const failures = new Map<string, Error>()
     for (const server of this.#configured) {
       if (this.#isClosed) break
       try {
-        const connection = await connect(clientOptions(server, this.#settings))
+        const connection = await connectOnce(client, clientOptions(server, this.#settings))
         if (!this.#isClosed) return this.#use(connection, server)
         await connection.close()
       } catch (error) {
@@ -215,8 +215,7 @@ export class Broker {
       )
     }
     const attempt = async (server: Server): Promise<void> => {
-      const { connect } = await loadClient()
-      const connection = await connect(clientOptions(server, this.#settings))
+      const connection = await connectOnce(await loadClient(), clientOptions(server, this.#settings))
       if (this.#retries !== retries) return connection.close()
       this.#endRetries()
       this.#use(connection, server)
@@ -231,8 +230,10 @@ export class Broker {
   }
 }
 
+type Client = Pick<typeof import('@nats-io/transport-node'), 'connect'>
+
 /** The client is an optional peer dependency, so this package must load without it. */
-async function loadClient(): Promise<Pick<typeof import('@nats-io/transport-node'), 'connect'>> {
+async function loadClient(): Promise<Client> {
   try {
     const client = await import('@nats-io/transport-node')
     // The client is CommonJS, so a bundler may give it only a default export.
@@ -240,6 +241,24 @@ async function loadClient(): Promise<Pick<typeof import('@nats-io/transport-node
   } catch (cause) {
     const wayOut = 'run "npm install @nats-io/transport-node"'
     throw new Error(`the NATS client cannot be loaded; ${wayOut}`, { cause })
+  }
+}
+
+/**
+ * Connects to one server. After a failed login the client would try the announced ones, and report only the last error.
+ * `ignoreClusterUpdates` prevents that, but from version 3.5 on it also hides them from `info`. So it only serves to learn the error.
+ */
+async function connectOnce({ connect }: Client, options: ConnectionOptions): Promise<NatsConnection> {
+  let dials = 0
+  const reconnectToServer = (): null => {
+    if (++dials > 1) throw new Error('the first server has failed')
+    return null
+  }
+  try {
+    return await connect({ ...options, reconnectToServer })
+  } catch (error) {
+    if (dials <= 1) throw error
+    return connect({ ...options, ignoreClusterUpdates: true })
   }
 }
 
@@ -258,7 +277,6 @@ function clientOptions({ address, host, requiresTls, login }: Server, settings: 
     ...(authenticator !== undefined && { authenticator: authenticator as Authenticator }),
     ...(requiresTls && { tls: { ...Object.fromEntries(pems), ...identity } }),
     timeout: connectTimeoutMs,
-    // So the client uses no announced server. With `ignoreClusterUpdates`, version 3.5 would also hide them from `info`.
     reconnect: false,
     // The probe for a node's name must not reach that node itself.
     noEcho: true,

@@ -405,6 +405,19 @@ for (const refusals of [0, 3])
     },
   )
 
+slowTest('a wrong password is named as such, although the announced addresses refuse connections', async (t) => {
+  const info = { version: '2.10.0', proto: 1, auth_required: true, connect_urls: [`127.0.0.1:${await freePort()}`] }
+  const server = createServer((socket) => {
+    socket.on('error', () => {}).write(`INFO ${JSON.stringify(info)}\r\n`)
+    socket.once('data', () => socket.end("-ERR 'Authorization Violation'\r\n"))
+  }).listen(0, '127.0.0.1')
+  t.teardown(() => server.close())
+  await once(server, 'listening')
+  const servers = `127.0.0.1:${(server.address() as AddressInfo).port}`
+
+  t.regex(await failureOf(t, { servers, user: 'ann', password: 'wrong' }), /check "user" and "password"/)
+})
+
 const pems = issue({ server: ['subjectAltName=IP:127.0.0.1'], other: ['subjectAltName=DNS:localhost'] })
 const tlsTest = pems === null ? (title: string, run: Run) => ava.skip(`${title} [needs openssl]`, run) : test
 

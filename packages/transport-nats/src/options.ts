@@ -4,7 +4,7 @@ import { isName, MAX_NAME_LENGTH } from './wire.ts'
 export interface NatsTransportOptions {
   /**
    * The URL of a NATS server, or several in an array or separated by commas: `nats://host:4222`, or `tls://host:4222` to
-   * require TLS. A URL may contain `user:password@` or `token@`. The servers that these announce are a fallback.
+   * require TLS. A URL may contain `user:password@` or `token@`. Without TLS, the servers that these announce are a fallback.
    */
   readonly servers: string | readonly string[]
   /** Other nodes reach this node at the address `nats:NAME`. Seeds need a name. Default: a random one. */
