@@ -15,8 +15,7 @@ import { closeCode, cut, isWebSocketUrl, PAGE_CODES, wordsFor } from './web-sock
 
 export interface BrowserTransportOptions {
   /**
-   * Class of the sockets, for hosts without a global `WebSocket`. On Node 20 use the class of that name of the package
-   * `ws`. Default: the global one.
+   * Class of the sockets, for hosts without a global `WebSocket`. Default: the global one.
    */
   readonly webSocket?: PlatformSocketClass
   /**
@@ -36,7 +35,7 @@ export interface BrowserTransportOptions {
  * Links over the WebSocket of the platform, for browsers. It dials `ws://` and `wss://` addresses, and cannot be
  * dialled. The server must list the page's origin in its option `origins`.
  *
- * The transport imports neither `ws` nor Node modules, and also runs on Node 22. It inherits these limits from browsers:
+ * The transport imports neither `ws` nor Node modules, and also runs on Node. It inherits these limits from browsers:
  * - A socket cannot be paused. Messages that arrive before the connection is ready are buffered, up to `maxFrameBytes`.
  * - There is no drain event. A blocked sender polls every 10 ms, or once a second in a background tab.
  * - Only the close codes 1000 and 3000 to 4999 are allowed, so Troupe sends 4002 instead of 1002, and 4011 instead of 1011.

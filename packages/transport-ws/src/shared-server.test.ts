@@ -200,6 +200,15 @@ for (const scheme of ['http', 'https'])
     },
   )
 
+test("the application's shouldUpgradeCallback also decides at the path for clients", async (t) => {
+  const server = createServer({ shouldUpgradeCallback: () => false }, (_, response) => response.end('refused'))
+  const host = await listening(t, server.listen(0, '127.0.0.1'))
+  await start(t, server)
+  const headers = { connection: 'Upgrade', upgrade: 'websocket' }
+  const request = httpRequest(`http://${host}/troupe`, { headers, agent: false }).end()
+  t.is(await text((await once(request, 'response'))[0]), 'refused')
+})
+
 test('the option clients needs an HTTP server, and a path that no other transport has', async (t) => {
   const app = Object.assign(() => {}, { on() {}, emit() {}, listen() {} })
   t.throws(() => webSocketTransport({ clients: { server: app } }), { message: /the result of listen\(\) with Express/ })

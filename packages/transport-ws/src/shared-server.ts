@@ -71,9 +71,8 @@ function decideUpgrades(server: Deciding, isTaken: (request: IncomingMessage) =>
   const decide = server.shouldUpgradeCallback
   if (decide === undefined) return
   server.shouldUpgradeCallback = (request) => {
-    if (isTaken(request)) return true
     const others = server.listenerCount('upgrade') - server.listenerCount('upgrade', asPlainRequest)
-    return others > 0 && decide.call(server, request)
+    return (others > 0 || isTaken(request)) && decide.call(server, request)
   }
 }
 
