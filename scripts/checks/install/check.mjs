@@ -71,6 +71,9 @@ run('npx troupe --help', 'npx troupe --help', fromGit)
 
 const fromBranch = project('from the branch')
 commitPackage(tarball, clone, 'built', 'HEAD')
+// The setting of docs/stability.md.
+const allowBuilds = 'allowBuilds: { cbor-extract: false, lmdb: false, msgpackr-extract: false }\n'
+writeFileSync(join(fromBranch, 'pnpm-workspace.yaml'), allowBuilds)
 const pnpm = `npx -y -p ${manifest.packageManager} -- pnpm`
 timed('pnpm add GIT-URL#built', () => run('pnpm add', `${pnpm} add "${url}#built"`, fromBranch))
 checkProgram(fromBranch, onDisk)

@@ -94,6 +94,7 @@ import { createServer } from 'node:http'
 import { serve } from '@hono/node-server'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
+import { mount } from 'hono/mount'
 import type { HttpHandler } from 'troupe/server'
 
 declare const handler: HttpHandler
@@ -110,7 +111,7 @@ app.all('/d/*', (c) => guarded(c.req))
 app.all('/e/*', (c) => unwrapped(c.req))
 // @ts-expect-error: a context is no request
 app.all('/f/*', (c) => handler.fetch(c))
-app.mount('/troupe', handler.fetch, { replaceRequest: false })
+app.all('/troupe/*', mount(handler.fetch, { replaceRequest: false }))
 serve({ fetch: handler.fetch })
 
 Fastify().all('/a/*', handler.node)
