@@ -307,8 +307,8 @@ const LIVELOCK = 'livelock'
 const PROCESS_LOST = 'process-lost'
 /** Time for a seed that has ended a process before. */
 const SUSPECT_MS = 30_000
-/** Time for each turn of that seed, in which a loop does not fill the memory. */
-const SUSPECT_TURN_MS = 500
+/** Time for each turn of that seed. A loop must not fill the memory in three times that, which it may get on a busy machine. */
+const SUSPECT_TURN_MS = 200
 
 /** The outcome of a seed whose run ended its process, or gave no result. */
 function lost(seed: number | string, error: unknown): Outcome {

@@ -259,7 +259,8 @@ class Search {
   async #simulate(plan: Plan): Promise<Run | null> {
     try {
       const options = simulateOptions(this.#scenario, this.best.seed, plan)
-      const turnLimitMs = this.best.violation.name === LIVELOCK ? LIVELOCK_LIMIT_MS : TURN_LIMIT_MS
+      const { name, turnLimitMs: foundMs = TURN_LIMIT_MS } = this.best.violation
+      const turnLimitMs = name === LIVELOCK ? Math.min(foundMs, LIVELOCK_LIMIT_MS) : TURN_LIMIT_MS
       const limits = { turnLimitMs, runLimitMs: this.#runLimitMs }
       return await (this.#options.simulate ?? simulate)({ ...options, ...limits })
     } catch {
