@@ -892,7 +892,11 @@ importers:
         specifier: npm:redis@6.4.0
         version: redis@6.4.0(@opentelemetry/api@1.10.0)
 
-  packages/test-tools: {}
+  packages/test-tools:
+    devDependencies:
+      nanoid:
+        specifier: 5.1.16
+        version: 5.1.16
 
   packages/testkit:
     dependencies:
@@ -3583,6 +3587,11 @@ packages:
   nanoid@3.3.20:
     resolution: {integrity: sha512-uKdg2G3GNCKQn9byYOpxbGqrT2fGO5KRt5J/8b3pok8rT6qxGWF6hxMyJiEYtAf+FVyYuD9hRaDqX5uPFYJ4ZQ==}
     engines: {node: ^10 || ^12 || ^13.7 || ^14 || >=15.0.1}
+    hasBin: true
+
+  nanoid@5.1.16:
+    resolution: {integrity: sha512-kVrnsrJqMR8+oLJnGEmSWw9BivK5mt7H3FZatVRjrc5wGqFYuBxX1yG7+A7Gi5AefkX6t/oCkizcQgpu0cY1dQ==}
+    engines: {node: ^18 || >=20}
     hasBin: true
 
   nanoid@6.0.2:
@@ -6920,6 +6929,8 @@ snapshots:
       denque: 1.5.1
 
   nanoid@3.3.20: {}
+
+  nanoid@5.1.16: {}
 
   nanoid@6.0.2: {}
 

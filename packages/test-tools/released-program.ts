@@ -31,6 +31,8 @@ export async function releasedProgram(file: string, folder: string, commit: stri
     format: 'esm',
     platform: 'node',
     nodePaths: [join(ROOT, 'node_modules')],
+    // The releases derive the uid of a client with the alphabet of nanoid 5, which this package has.
+    alias: { nanoid: fileURLToPath(import.meta.resolve('nanoid')) },
     external: ['lmdb'],
     banner: {
       js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
