@@ -4,6 +4,7 @@ import { EventEmitter, once } from 'node:events'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
+import { connect } from 'node:net'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -341,11 +342,15 @@ slowTest('a stop finishes the HTTP requests in progress, which can still use ent
   await get('/events', { accept: 'text/event-stream' })
   const answer = get('/pay')
   await once(begun, '/pay')
-  await (await get('/quick')).text()
+  // Only the stop closes this connection.
+  server.keepAliveTimeout = 0
+  const idle = connect(port, '127.0.0.1')
+  idle.write('GET /quick HTTP/1.1\r\nhost: shop\r\n\r\n')
+  await once(idle, 'data')
 
   const stopped = system.stop()
-  await new Promise((resolve) => system.after(100, resolve))
-  await t.throwsAsync(get('/quick'))
+  await once(idle, 'close')
+  await t.throwsAsync(once(connect(port, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' })
   released.emit('go')
   const response = await answer
   t.deepEqual([await response.text(), response.headers.get('connection')], ['paid', 'close'])
@@ -382,8 +387,9 @@ slowTest(
     t.deepEqual([await statusFrom(env.ORIGIN), await statusFrom('http://other.example')], [200, 403])
 
     const stopped = system.stop()
-    await new Promise((resolve) => system.after(100, resolve))
-    t.false(server.listening)
+    while (server.listening) await sleep(10)
+    // A stop that did not wait for the request would close the entities in this time.
+    await sleep(300)
     released.emit('go')
     t.is(await (await answer).text(), 'paid')
     await stopped
