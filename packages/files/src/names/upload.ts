@@ -1,4 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
 import { type DeleteRequest, type Keyspace, RevisionConflictError } from '@troupe/data'
 import type { BlockId } from '../model/block.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
@@ -31,6 +32,8 @@ export class Upload {
   #protectedMs = Number.POSITIVE_INFINITY
   #revision: number | null = null
   #writing: Promise<void> | null = null
+  /** The error of the last failed protection, unless a later one was in time. */
+  #failure: unknown
   /** The blocks that have listed its ids so far. */
   readonly #lists = new Set<BlockId>()
 
@@ -68,8 +71,12 @@ export class Upload {
       const revision = this.#revision ?? 0
       this.#revision = await this.#names.put(this.#key, row, { revision, ttlMs: TTL_MS, timeoutMs: PROTECT_MS })
       // This row cannot bring back the blocks that were deleted during a gap.
-      if (!this.#hasLapsed) this.#protectedMs = nowMs
+      if (this.#hasLapsed) return
+      this.#protectedMs = nowMs
+      this.#failure = undefined
     } catch (error) {
+      this.#failure = error
+      logRetry(this.#system, error, { what: 'cannot protect the blocks of an upload', isExpected: true })
       // The timer tries again. An attempt that timed out may have been committed.
       if (error instanceof RevisionConflictError && error.revision > 0) this.#revision = error.revision
     }
@@ -81,7 +88,7 @@ export class Upload {
 
   /** Call it before the block is stored. @throws {FileSystemError} UNAVAILABLE if earlier blocks may be gone */
   add(id: BlockId): void {
-    if (this.#hasLapsed) throw interrupted()
+    if (this.#hasLapsed) throw interrupted(this.#failure)
     if (this.ids.length === 0) this.#start()
     this.ids.push(id)
   }
@@ -90,7 +97,7 @@ export class Upload {
   async end(): Promise<DeleteRequest | undefined> {
     this.#timer?.cancel()
     await this.#writing
-    if (this.#hasLapsed) throw interrupted()
+    if (this.#hasLapsed) throw interrupted(this.#failure)
     return this.#revision === null ? undefined : { key: this.#key, revision: this.#revision }
   }
 
@@ -108,6 +115,7 @@ export class Upload {
 }
 
 /** Its blocks may have been deleted meanwhile. */
-export function interrupted(): FileSystemError {
-  return new FileSystemError('UNAVAILABLE', 'the upload was interrupted for too long', 'Store the file again.')
+export function interrupted(cause?: unknown): FileSystemError {
+  const options = cause === undefined ? {} : { cause }
+  return new FileSystemError('UNAVAILABLE', 'the upload was interrupted for too long', 'Store the file again.', options)
 }
