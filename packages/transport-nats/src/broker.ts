@@ -246,7 +246,7 @@ async function loadClient(): Promise<Client> {
 
 /**
  * Connects to one server. After a failed login the client would try the announced ones, and report only the last error.
- * `ignoreClusterUpdates` prevents that, but from version 3.5 on it also hides them from `info`. So it only serves to learn the error.
+ * `ignoreClusterUpdates` prevents that, but from version 3.5 on it also hides them from `info`. So a probe uses it to learn the error.
  */
 async function connectOnce({ connect }: Client, options: ConnectionOptions): Promise<NatsConnection> {
   let dials = 0
@@ -254,12 +254,20 @@ async function connectOnce({ connect }: Client, options: ConnectionOptions): Pro
     if (++dials > 1) throw new Error('the first server has failed')
     return null
   }
+  const dial = (): Promise<NatsConnection> => {
+    dials = 0
+    return connect({ ...options, reconnectToServer })
+  }
   try {
-    return await connect({ ...options, reconnectToServer })
+    return await dial()
   } catch (error) {
     if (dials <= 1) throw error
-    return connect({ ...options, ignoreClusterUpdates: true })
   }
+  const probe = await connect({ ...options, ignoreClusterUpdates: true })
+  // The failure was brief. Keep the probe only if the next attempt fails again, as behind a balancer with one bad server.
+  const connection = await dial().catch(() => probe)
+  if (connection !== probe) await probe.close()
+  return connection
 }
 
 function clientOptions({ address, host, requiresTls, login }: Server, settings: Settings): ConnectionOptions {

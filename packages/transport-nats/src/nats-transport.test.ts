@@ -418,6 +418,28 @@ slowTest('a wrong password is named as such, although the announced addresses re
   t.regex(await failureOf(t, { servers, user: 'ann', password: 'wrong' }), /check "user" and "password"/)
 })
 
+slowTest('a node learns the announced servers although its first handshake has failed', async (t) => {
+  const announced = await serverFor(t, '')
+  const info = { version: '2.10.0', proto: 1, headers: true, connect_urls: [`127.0.0.1:${announced.port}`] }
+  const sockets: Socket[] = []
+  const listed = createServer((socket) => {
+    const isFirst = sockets.push(socket) === 1
+    socket.on('error', () => {}).write(`INFO ${JSON.stringify(info)}\r\n`)
+    socket.on('data', (bytes) => {
+      if (isFirst) return void socket.end("-ERR 'Authentication Timeout'\r\n")
+      for (const _ of String(bytes).matchAll(/^PING/gm)) socket.write('PONG\r\n')
+    })
+  }).listen(0, '127.0.0.1')
+  await once(listed, 'listening')
+  const a = await endpoint(t, { servers: `127.0.0.1:${(listed.address() as AddressInfo).port}` })
+  const b = await endpoint(t, { servers: announced.url })
+
+  listed.close()
+  for (const socket of sockets) socket.destroy()
+
+  await t.notThrowsAsync(untilDial(b, a.address))
+})
+
 const pems = issue({ server: ['subjectAltName=IP:127.0.0.1'], other: ['subjectAltName=DNS:localhost'] })
 const tlsTest = pems === null ? (title: string, run: Run) => ava.skip(`${title} [needs openssl]`, run) : test
 
