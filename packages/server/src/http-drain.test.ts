@@ -19,6 +19,11 @@ async function serve() {
   return { system, server, dial: () => connect(server.address().port, '127.0.0.1') }
 }
 
+function freezeClock(t) {
+  performance.now = () => 0
+  t.teardown(() => delete performance.now)
+}
+
 test.serial('a stop answers the connections that the kernel has queued', async (t) => {
   const { system, server, dial } = await serve()
   const sockets = Array.from({ length: 20 }, dial)
@@ -33,6 +38,8 @@ test.serial('a stop answers the connections that the kernel has queued', async (
 
 test.serial('a stop answers the first request of a new connection, and outlasts no silent one', async (t) => {
   const { system, server, dial } = await serve()
+  // The connections stay new, even if this process is paused.
+  freezeClock(t)
   const [silent, late] = [dial(), dial()]
   t.teardown(() => silent.destroy())
   const answer = text(late)
@@ -51,8 +58,7 @@ test.serial('a stop ends although fake timers have frozen the clock after a requ
   const socket = dial()
   socket.write(REQUEST)
   await text(socket)
-  performance.now = () => 0
-  t.teardown(() => delete performance.now)
+  freezeClock(t)
 
   await system.stop()
 
