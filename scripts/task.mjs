@@ -23,7 +23,7 @@ if (program === undefined) {
 if (needsBuild) build()
 
 if (program.endsWith('.ts')) {
-  // This module resolves tsx when it loads, which fails before the install.
+  // This module imports a package of the workspace, which fails before the install.
   const { run } = await import('./run-typescript.mjs')
   run(program, args)
 } else {

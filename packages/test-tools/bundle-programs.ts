@@ -14,7 +14,7 @@ export interface Programs {
 
 /**
  * Programs in one folder of plain JavaScript, where they find one another as if they were beside each other. For tests
- * that start many processes: tsx costs each of them half a second of CPU before its first line.
+ * that start many processes: each would otherwise load and strip hundreds of source files before its first line.
  *
  * @param files paths of TypeScript files
  */

@@ -50,7 +50,7 @@ function loaderOf(path: string): string | null {
   } catch {
     if (Reflect.get(process.features, 'typescript')) return null
     throw new CommandError(
-      `Node ${process.versions.node} cannot run TypeScript without a loader. Run "npm install --save-dev tsx", or use Node 26.`,
+      `Node ${process.versions.node} cannot run TypeScript without a loader. Run "npm install --save-dev tsx", or use Node 26 without --no-strip-types.`,
       CALLED_WRONGLY,
     )
   }
