@@ -28,6 +28,7 @@ export { clientUid } from './remoting/handshake/proofs.ts'
 export { carriedMsOf, lagOf, overdueMs, patiently, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
 export type { CertificateRefusal } from './transport/certificate-refusals.ts'
+export { sparingUnused } from './transport/unused-connections.ts'
 export { wrapEmit } from './transport/wrap-emit.ts'
 
 // Time, disks and memory

@@ -53,6 +53,46 @@ test.serial('a stop answers the first request of a new connection, and outlasts 
   await stopped
 })
 
+test.serial('a stop closes the used idle connections with its port', async (t) => {
+  const { system, server, dial } = await serve()
+  const accepted = once(server, 'connection')
+  const socket = dial()
+  socket.write('GET / HTTP/1.1\r\nhost: shop\r\n\r\n')
+  await once(socket, 'data')
+  const [idle] = await accepted
+
+  const stopped = system.stop()
+  while (server.listening) await setImmediate()
+
+  t.true(idle.destroyed)
+  await stopped
+})
+
+test.serial('a stop answers the first request of an old connection while it waits for other requests', async (t) => {
+  const { system, server, dial } = await serve()
+  const waiting = []
+  server.on('checkContinue', (_, response) => waiting.push(response))
+  const late = dial()
+  const answer = text(late).catch(String)
+  await once(server, 'connection')
+  const [first, second] = [dial(), dial()]
+  for (const socket of [first, second]) socket.write(REQUEST.replace('host', 'expect: 100-continue\r\nhost'))
+  while (waiting.length < 2) await setImmediate()
+  const now = performance.now.bind(performance)
+  performance.now = () => now() + 60_000
+  t.teardown(() => delete performance.now)
+
+  const stopped = system.stop()
+  while (server.listening) await setImmediate()
+  waiting[0].end()
+  await Promise.race([text(first), text(second)])
+  late.write(REQUEST)
+
+  t.regex(await answer, /served$/)
+  waiting[1].end()
+  await stopped
+})
+
 test.serial('a stop ends although fake timers have frozen the clock after a request', async (t) => {
   const { system, server, dial } = await serve()
   const socket = dial()

@@ -2,8 +2,9 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Server, Socket } from 'node:net'
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises'
+import { Server as TlsServer } from 'node:tls'
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, wrapEmit } from '@troupe/core/internal'
+import { internalsOf, sparingUnused, wrapEmit } from '@troupe/core/internal'
 import { SHARED_PATH } from './http-client/shared-connection.ts'
 
 /** A flood of connections keeps the port of a stopping node open for at most this time. */
@@ -53,8 +54,8 @@ export function drainOnStop(system: ActorSystem, server: Server, timeoutMs: numb
         resolve()
       })
       onEnd = () => {
-        ;(server as { closeIdleConnections?(): void }).closeIdleConnections?.()
-        if (open.size > 0) return
+        if (open.size > 0) return listener.closeUsedIdle()
+        listener.closeAllIdle()
         limit.cancel()
         resolve()
       }
@@ -84,7 +85,8 @@ export function drainPortOnStop(system: ActorSystem, port: number, timeoutMs: nu
  * The kernel resets the connections in its queue, of which Node accepts only one in each iteration of the event loop.
  */
 class Listener {
-  readonly #server: Server
+  readonly #server: Server & { closeIdleConnections?(): void }
+  readonly #sockets = new Set<Socket>()
   #accepted = 0
   #acceptedMs = Number.NEGATIVE_INFINITY
 
@@ -94,18 +96,30 @@ class Listener {
       this.#accepted++
       this.#acceptedMs = performance.now()
     })
+    server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.once('close', () => this.#sockets.delete(socket))
+    })
   }
 
   /** Resolves when the last connections have had the time to start their requests. */
   async close(): Promise<void> {
     await this.#emptyQueue()
     const isAwaiting = performance.now() - this.#acceptedMs < MAX_ACCEPT_MS
-    if (!isAwaiting) return void this.#server.close()
-    closePort(this.#server)
+    sparingUnused(this.#sockets, () => this.#server.close())
+    if (!isAwaiting) return
     await sleep(FIRST_REQUEST_MS)
     // In a busy process, timers run before the input that has arrived meanwhile is read.
     await nextIteration()
     await nextIteration()
+  }
+
+  closeUsedIdle(): void {
+    sparingUnused(this.#sockets, () => this.closeAllIdle())
+  }
+
+  closeAllIdle(): void {
+    this.#server.closeIdleConnections?.()
   }
 
   async #emptyQueue(): Promise<void> {
@@ -118,15 +132,6 @@ class Listener {
       if (this.#accepted === accepted && performance.now() - startMs < SHORT_ITERATION_MS) return
     }
   }
-}
-
-/** Leaves the idle connections open. Node counts among them the new ones whose first request is on its way. */
-function closePort(server: Server & { closeIdleConnections?(): void }): void {
-  const { closeIdleConnections } = server
-  if (closeIdleConnections === undefined) return void server.close()
-  server.closeIdleConnections = () => {}
-  server.close()
-  server.closeIdleConnections = closeIdleConnections
 }
 
 /** Its response never ends, and the browser reconnects by itself. */

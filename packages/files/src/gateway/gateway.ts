@@ -4,6 +4,7 @@ import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, isIPv4, type Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { isKnownHost } from '@troupe/console/internal'
+import { sparingUnused } from '@troupe/core/internal'
 import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../model/file-system-error.ts'
 import { visible } from '../model/format.ts'
@@ -63,7 +64,7 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
     open.add(response)
     response.on('close', () => {
       open.delete(response)
-      if (!server.listening) server.closeIdleConnections()
+      if (!server.listening) sparingUnused(sockets, () => server.closeIdleConnections())
     })
     if (hasBody(request)) response.setTimeout(stallMs, () => endIfStalled(request, response, stallMs))
     if (digest === undefined && isForeign(request, ownNames)) refuseHost(request, response)
@@ -230,8 +231,7 @@ async function close(
 ): Promise<void> {
   // Otherwise a client sends further requests, until one is cut off.
   for (const response of open) if (!response.headersSent) response.setHeader('Connection', 'close')
-  const closed = new Promise<void>((resolve) => server.close(() => resolve()))
-  server.closeIdleConnections()
+  const closed = new Promise<void>((resolve) => sparingUnused(sockets, () => server.close(() => resolve())))
   for (const socket of sockets) socket.setTimeout(PAUSE_MS, () => socket.destroy())
   const deadline = setTimeout(() => server.closeAllConnections(), graceMs)
   await closed
