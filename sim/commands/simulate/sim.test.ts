@@ -309,6 +309,39 @@ slowTest('sim finds and reduces a loop that fills the memory', async (t) => {
   t.regex(out, /crash violation livelock\n.*last active: \/user\/one with "take"[\s\S]*shrunk to: .* 1 faults/)
 })
 
+slowTest('sim blames the loop that has ended a process, and not an earlier slow turn', async (t) => {
+  const dir = folder(t)
+  const file = join(dir, 'slow.ts')
+  writeFileSync(
+    file,
+    `import { scenario } from '@troupe/testkit'
+    function compute(ms) {
+      const endUs = process.threadCpuUsage().user + ms * 1_000
+      while (process.threadCpuUsage().user < endUs) for (let i = 0; i < 100_000; i++);
+    }
+    export const slow = scenario({
+      name: 'slow',
+      nodes: 1,
+      durationMs: 5_000,
+      faults: { kinds: [] },
+      async start(node) {
+        const system = await node.createSystem()
+        system.after(100, () => compute(250))
+        system.after(2_000, () => {
+          compute(2_000)
+          process.reallyExit(9)
+        })
+      },
+    })`,
+  )
+
+  const { out } = await sim(file, '--seeds', '1', '--shrink', '0', '--out', dir, '--json')
+
+  const [violation] = JSON.parse(out).failures
+  t.is(violation.name, 'livelock')
+  t.true(violation.atMs >= 2_000, `at ${violation.atMs} ms`)
+})
+
 slowTest('sim reports a nondeterministic run as that, and does not claim to have reduced it', async (t) => {
   const dir = folder(t)
   const file = join(dir, 'shared.ts')

@@ -27,6 +27,11 @@ interface Found {
   readonly repro: string | null
 }
 
+interface NumberedSeed {
+  readonly index: number
+  readonly seed: number | string
+}
+
 /** Runs seeds of a scenario, and saves the failures. @returns the exit status */
 export async function simulateScenario(
   word: string,
@@ -133,9 +138,8 @@ class Explorer {
         // A worker that hung until it was interrupted does not prove a fault of the seed.
         if (this.#isInterrupted && error instanceof WorkerLostError) return
         const hasDied = worker.isLost
+        const livelock = hasDied ? await this.#findLivelock(next) : null
         worker = await this.#inPlaceOf(worker)
-        const livelock = hasDied ? await this.#findLivelock(worker, next) : null
-        worker = await (livelock === null ? this.#inPlaceOf(worker) : this.#after(livelock, worker))
         this.#sweep.add(index, livelock ?? lost(seed, error))
       }
       const { seeds, of, simulatedMs, violations } = this.#sweep.progress
@@ -146,12 +150,21 @@ class Explorer {
   }
 
   /** A loop that fills the memory ends its process before it is cut off. With less time it may not, and is a violation like any other. */
-  async #findLivelock(
-    worker: Worker,
-    next: { readonly index: number; readonly seed: number | string },
-  ): Promise<Outcome | null> {
-    const task = { task: 'seed', ...next, mode: this.#options.mode, turnLimitMs: SUSPECT_TURN_MS } as const
+  async #findLivelock(seed: NumberedSeed): Promise<Outcome | null> {
+    const short = await this.#rerun(seed, SHORT_TURN_MS)
+    const long = await this.#rerun(seed, LONG_TURN_MS)
+    // If they differ, the short limit has cut off a turn that is only slow.
+    return long === null || long.violations[0]?.atMs === short?.violations[0]?.atMs ? short : long
+  }
+
+  /** Uses a process of its own, which the seed may end again. @returns null unless the run reports a violation */
+  async #rerun(seed: NumberedSeed, turnLimitMs: number): Promise<Outcome | null> {
+    if (this.#isInterrupted) return null
+    const worker = await this.#start()
+    const task = { task: 'seed', ...seed, mode: this.#options.mode, turnLimitMs } as const
     const report = await worker.perform(task, () => {}, SUSPECT_MS).catch(() => null)
+    worker.close()
+    this.#workers.delete(worker)
     return report?.report === 'seed' && report.outcome.violations.length > 0 ? report.outcome : null
   }
 
@@ -308,7 +321,9 @@ const PROCESS_LOST = 'process-lost'
 /** Time for a seed that has ended a process before. */
 const SUSPECT_MS = 30_000
 /** Time for each turn of that seed. A loop must not fill the memory in three times that, which it may get on a busy machine. */
-const SUSPECT_TURN_MS = 200
+const SHORT_TURN_MS = 200
+/** A second run with this time tells a slow turn from a loop. */
+const LONG_TURN_MS = 500
 
 /** The outcome of a seed whose run ended its process, or gave no result. */
 function lost(seed: number | string, error: unknown): Outcome {
