@@ -1,7 +1,6 @@
 // `troupe files serve`: one node of a file system that spans hosts.
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setFlagsFromString } from 'node:v8'
 import type { ActorSystem } from '@troupe/core'
 import type { Engine } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
@@ -9,6 +8,7 @@ import { COPIES, type GatewayOptions, joinFileSystem, startGateway } from '@trou
 import { startNode } from '@troupe/server'
 import { listOf, Settings } from '@troupe/server/internal'
 import type { Terminal } from '../terminal.ts'
+import { collectLessOften } from './garbage-collection.ts'
 import { DEFAULT_PORT, SETTINGS } from './settings.ts'
 
 /** A stop gives running transfers as long as `startServer` gives its requests, in ms. */
@@ -28,14 +28,6 @@ export async function serve(roles: Roles, terminal: Terminal): Promise<number> {
   const { stopped } = await startFilesNode(roles, terminal)
   await stopped
   return Number(process.exitCode ?? 0)
-}
-
-/** Lets the heap triple between full collections, which saves CPU time for small files (`npm run bench -- file-costs`). */
-function collectLessOften(): void {
-  // Bun has no V8.
-  if ('bun' in process.versions) return
-  if (process.execArgv.some((option) => /^--heap[-_]growing[-_]percent/.test(option))) return
-  setFlagsFromString('--heap-growing-percent=200')
 }
 
 export async function startFilesNode(
