@@ -18,7 +18,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test, { type ExecutionContext } from 'ava'
-import { from, take, toArray } from 'rxjs'
+import { firstValueFrom, from, take, tap, toArray } from 'rxjs'
 import {
   type AlarmTime,
   type Entities,
@@ -614,14 +614,11 @@ test.serial('a follower gets the present answer, and each later one that differs
 test.serial('rxjs and for await take what a follower gets [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
-  const lengths = new Promise<readonly number[]>((resolve) => {
-    from(ada.follow('notes'))
-      .pipe(take(2), toArray())
-      .subscribe((all) => resolve(all.map(({ length }) => length)))
-  })
-  await new Diary(ada.follow('notes')).until(() => true)
+  const first = Promise.withResolvers<unknown>()
+  const all = firstValueFrom(from(ada.follow('notes')).pipe(tap(first.resolve), take(2), toArray()))
+  await first.promise
   await ada.ask('write', 'one')
-  t.deepEqual(await lengths, [0, 1])
+  t.deepEqual(await all, [[], ['one']])
   const seen: number[] = []
   for await (const { length } of ada.follow('notes')) {
     seen.push(length)
