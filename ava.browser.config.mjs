@@ -4,7 +4,7 @@ import { nodeOptions } from './packages/test-tools/node-options.mjs'
 /** Tests that need a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */
 export default {
   files: ['examples/**/*.browser.ts', 'packages/*/{page,src,src/page}/*.browser.ts'],
-  extensions: { ts: 'module' },
+  extensions: ['ts'],
   nodeArguments: nodeOptions,
   workerThreads: false,
   timeout: '3m',

@@ -60,7 +60,7 @@ export default {
     ...[...usedSuites.flatMap(filesOf), ...outOfScope].map((file) => `!${file}`),
   ],
   ...(isGate && { match: ['!*[release]*'] }),
-  extensions: { ts: 'module', mjs: true },
+  extensions: ['ts', 'mjs'],
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
   // More than cores, because files on real time wait much.
   concurrency: availableParallelism() + 2,

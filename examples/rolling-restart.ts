@@ -17,13 +17,13 @@ const prices = actor(Prices, () => ({ priceOf: (item) => sleep(3, item.length) }
 
 /** Runs one of the five. At SIGTERM it announces that it leaves, answers what it has begun, and refuses the rest. */
 async function serve(): Promise<void> {
-  const system = await startNode({ defaults: '0.5', log: false })
+  const system = await startNode({ log: false })
   system.register(Prices, system.spawn(prices))
 }
 
 async function restartAll(requests: number, signal: NodeJS.Signals): Promise<void> {
   const cluster = await startProcesses(import.meta.url, 5, { args: ['serve'] })
-  const system = await cluster.connect({ name: 'shop', defaults: '0.5', membership: true, log: false })
+  const system = await cluster.connect({ name: 'shop', membership: true, log: false })
   await system.ready({ members: 6 })
   // The balancer follows the actors that nodes register, and sends refused requests to another one.
   const shop = system.spawn(balancer({ follow: Prices, strategy: new LeastConnections() }))

@@ -31,7 +31,7 @@ async function readsPerSecond(copies: number, options: ReplicaGroupOptions, forM
   const refs = new Map<string, Ref<Search>>()
   for (const name of [...'abc'.slice(0, copies), 'caller'])
     world.add(name, async (node) => {
-      const system = await node.createSystem({ defaults: '0.4', seeds: node.others, log: false })
+      const system = await node.createSystem({ seeds: node.others, log: false })
       const index = replicated(Search, () => ({ search: query(() => node.compute(READ_MS)) }))
       refs.set(name, replicaGroup(system, index, { ...options, copies, holdsCopies: name !== 'caller' }))
     })

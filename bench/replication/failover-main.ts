@@ -15,7 +15,7 @@ process.on('disconnect', () => process.exit(1))
 const ports = list.split(',').map(Number)
 const transport = webSocketTransport({ host: '127.0.0.1', port: ports[Number(name)]! })
 const seeds = ports.map((port) => `ws://127.0.0.1:${port}`)
-const system = await createSystem({ name, transport, seeds, membership: true, defaults: '0.4', log: false })
+const system = await createSystem({ name, transport, seeds, membership: true, log: false })
 const counter = (count = 0) => ({
   apply: (step: number): number => (count += step),
   snapshot: (): number => count,

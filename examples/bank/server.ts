@@ -17,7 +17,6 @@ export async function serve(): Promise<void> {
   const seeds = SEEDS.split(',')
   const system = await createSystem({
     name,
-    defaults: '0.5',
     transport:
       servers === undefined ? webSocketTransport({ port: Number(NODE_PORT) }) : natsTransport({ servers, name }),
     ...(engine === null ? { seeds, membership: true } : { membership: engine.membership }),

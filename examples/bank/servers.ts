@@ -22,6 +22,6 @@ export async function startBank(
   }
   return {
     cluster,
-    client: await cluster.connect({ name: 'client', defaults: '0.5', role: 'client', log: false, ...overNats }),
+    client: await cluster.connect({ name: 'client', role: 'client', log: false, ...overNats }),
   }
 }

@@ -34,6 +34,6 @@ function respond(request: IncomingMessage, response: ServerResponse): void {
 
 const server = createServer(respond)
 // The pages speak the protocol of y-websocket, so Troupe itself admits no client.
-const system = await startServer({ defaults: '0.5', server, admit: () => null })
+const system = await startServer({ server, admit: () => null })
 serveDocuments(server, system, entities(system, document), signIn)
 console.log(process.env.PASSWORD ? 'sign in with PASSWORD' : `sign in with the password ${password}`)

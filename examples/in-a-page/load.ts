@@ -12,7 +12,7 @@ export interface Servers {
 }
 
 /** The options of each system: they join one cluster. */
-export const MEMBER = { defaults: '0.5', membership: true } as const
+export const MEMBER = { membership: true } as const
 
 const GAP_MS = 10
 const WRITE_ONE_IN = 5

@@ -64,7 +64,7 @@ async function processes(): Promise<Place> {
 
 /** You start and kill the servers. The log stays on, because it explains a wrong address or secret. */
 async function hosts(): Promise<Place> {
-  const caller = await startNode({ defaults: '0.5' })
+  const caller = await startNode()
   return {
     caller,
     add: () => console.log('  your turn: start server.ts on another host'),

@@ -4,4 +4,4 @@ import { serve } from './cluster.ts'
 import { commandLineFlags } from './flags.ts'
 
 const flags = commandLineFlags('server')
-serve(await startNode({ defaults: '0.5' }), flags)
+serve(await startNode(), flags)

@@ -14,7 +14,7 @@ const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta
 
 test('a lease ends with its time, and its token then releases nothing', async (t) => {
   const runtime = manualRuntime()
-  const service = replicaGroup(await createSystem({ name: 'a', defaults: '0.5', runtime, log: false }), locks)
+  const service = replicaGroup(await createSystem({ name: 'a', runtime, log: false }), locks)
   const ask = (message, payload) => within(runtime, service.ask(message, payload))
   const acquire = (owner, ttlMs = 10_000) => ask('acquire', { lock: 'door', owner, ttlMs })
 

@@ -31,7 +31,6 @@ async function main(): Promise<void> {
 async function demonstrate(servers: Servers): Promise<void> {
   const system = await createSystem({
     name: 'caller',
-    defaults: '0.5',
     transport: webSocketTransport({ port: 0 }),
     seeds: [...servers.addresses.values()],
     askTimeoutMs: 60_000,

@@ -11,7 +11,7 @@ import { locks } from './locks.ts'
 export async function serve([name = '', folder = '', port, ...seeds]: readonly string[]): Promise<void> {
   process.on('disconnect', () => process.exit())
   const transport = webSocketTransport({ port: Number(port) })
-  const system = await createSystem({ name, defaults: '0.5', transport, seeds, log: false })
+  const system = await createSystem({ name, transport, seeds, log: false })
   replicaGroup(system, locks, { disk: nodeDisk(folder) })
   process.send!(system.address)
 }

@@ -11,7 +11,7 @@ export async function serve(): Promise<void> {
   const { NAME: name = '', PORT, NODE_PORT, SEEDS = '' } = process.env
   const transport = webSocketTransport({ port: Number(NODE_PORT) })
   const cluster = { seeds: SEEDS.split(','), membership: { minMembers: 3 } }
-  const system = await createSystem({ name, defaults: '0.5', transport, ...cluster, stopOnSignals: true, log: false })
+  const system = await createSystem({ name, transport, ...cluster, stopOnSignals: true, log: false })
   store(system, { inMemory: true })
   const shop = openShop(system)
   const http = createServer((request, response) => {

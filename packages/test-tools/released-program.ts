@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** The commit of the previous release. */
-export const RELEASE = '9c5509b1'
+export const RELEASE = 'dc51d161'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 

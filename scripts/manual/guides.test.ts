@@ -105,7 +105,7 @@ slowTest('the AVA tests of the guides pass with the configuration of the guide',
   // One file imports the others, because AVA starts a process for each.
   const tests = Object.keys(files).filter((name) => name.endsWith('.test.ts'))
   const cwd = projectOf(t, { ...files, 'all.test.ts': tests.map((name) => `import './${name}'\n`).join('') })
-  const ava = join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs')
+  const ava = join(root, 'node_modules', 'ava', 'entrypoints', 'cli.js')
   const env = { ...process.env, NODE_OPTIONS: '--conditions=@troupe/source' }
 
   const { stdout } = await run(process.execPath, [ava, '--tap', 'all.test.ts'], { cwd, env })

@@ -183,7 +183,7 @@ function start(t: ExecutionContext, cwd: string, ...args: string[]) {
 /** @returns the output of AVA in a new project, also if a test fails */
 async function ava(t: ExecutionContext, files: Files, ...args: string[]): Promise<string> {
   t.timeout(300_000)
-  const cli = join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs')
+  const cli = join(root, 'node_modules', 'ava', 'entrypoints', 'cli.js')
   const env = { ...process.env, NODE_OPTIONS: '--conditions=@troupe/source', FORCE_COLOR: '0' }
   const options = { cwd: projectOf(t, files), env }
   const { stdout } = await run(process.execPath, [cli, ...args], options).catch((failure) => failure)

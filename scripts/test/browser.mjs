@@ -20,7 +20,7 @@ if (chromium === undefined || !existsSync(chromium)) {
   process.exit(process.env.CHROMIUM === undefined ? 0 : 1)
 }
 const root = resolve(import.meta.dirname, '../..')
-const ava = join(dirname(fileURLToPath(import.meta.resolve('ava'))), 'cli.mjs')
+const ava = join(dirname(fileURLToPath(import.meta.resolve('ava'))), 'cli.js')
 const args = [ava, '--config', 'ava.browser.config.mjs', ...process.argv.slice(2)]
 const { status } = spawnSync(process.execPath, args, {
   cwd: root,

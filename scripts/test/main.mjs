@@ -84,7 +84,7 @@ let hasCrashed = false
 let areTestsOver = false
 let hiddenLine = ''
 
-const cli = join(dirname(fileURLToPath(import.meta.resolve('ava'))), 'cli.mjs')
+const cli = join(dirname(fileURLToPath(import.meta.resolve('ava'))), 'cli.js')
 const ava = start([...avaFlags, ...patterns], 'pipe')
 // Ctrl-C reaches AVA too, which says what it was doing.
 process.on('SIGINT', () => {})

@@ -17,7 +17,6 @@ async function cluster(names, start = () => {}, log = false) {
   for (const name of names)
     world.add(name, async (machine) => {
       const system = await machine.createSystem({
-        defaults: '0.5',
         seeds: machine.others,
         membership: true,
         log,

@@ -19,7 +19,6 @@ export async function serveCheckouts(): Promise<void> {
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'shop' })
   const system = await createSystem({
     name,
-    defaults: '0.5',
     transport: webSocketTransport({ port: Number(NODE_PORT) }),
     ...(engine === null ? { seeds: SEEDS.split(','), membership: true } : { membership: engine.membership }),
     stopOnSignals: true,

@@ -209,7 +209,7 @@ test.serial('the queues page lists, searches and shows jobs, and cancels an acti
 })
 
 test.serial('the workflows page says why a run waits, and leads to the holder of its slot', async (t) => {
-  const system = await createSystem({ name: 'a', defaults: '0.3', log: false })
+  const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const code = workflow(protocol<{ run: () => void }>('import'), (ctx) => ctx.sleep('processing', 7_200_000))
   const imports = workflows(system, code, { runConcurrency: 1, deadlineMs: 86_400_000 })

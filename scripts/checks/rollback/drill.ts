@@ -9,7 +9,7 @@ const keys = new Map<string, Set<string>>()
 
 const report = await drill<Shop & { readonly node: SimulatedNode }>('rollback', {
   async start(node) {
-    const options = { defaults: '0.5', seeds: node.others, membership: true, stopOnSignals: true, log: false } as const
+    const options = { seeds: node.others, membership: true, stopOnSignals: true, log: false } as const
     const system = await node.createSystem(options)
     store(system, { disk: node.disk })
     appearInConsole(system)

@@ -4,7 +4,7 @@ import { startNode } from 'troupe/server'
 import { shop } from './shop.ts'
 
 const { SHOP_RELEASE, CHARGES_FILE } = process.env
-const system = await startNode({ defaults: '0.5' })
+const system = await startNode()
 const app = shop(system, Number(SHOP_RELEASE), (order, key) => appendFileSync(CHARGES_FILE!, `${order} ${key}\n`))
 
 process.on('message', ([serial, method, argument]: [number, keyof typeof app, never]) => {

@@ -6,7 +6,7 @@ import { appearInConsole } from '../../../packages/console/src/index.ts'
 export type { AnyEvent } from '../../../packages/testkit/src/drill/drill-options.ts'
 
 /** The options of a node in production. A simulated node would otherwise encode its local messages too. */
-const PRODUCTION = { defaults: '0.5', stopOnSignals: true, messages: 'by-reference' } as const
+const PRODUCTION = { stopOnSignals: true, messages: 'by-reference' } as const
 
 /** A copy of the data takes two minutes, as one of 15 GB does at 1 Gbit/s. */
 export const DATA = { values: 150, valueBytes: 100_000, bytesPerSecond: 125_000 } as const

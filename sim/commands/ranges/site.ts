@@ -55,7 +55,7 @@ export class Site {
       world.add(name, async (node) => {
         const engine = hasEntities ? node.outside(memoryEngine) : null
         const joining = engine === null ? { seeds: node.others } : { membership: engine.membership }
-        await node.createSystem({ ...joining, defaults: '0.4', messages: 'by-reference', log: false })
+        await node.createSystem({ ...joining, messages: 'by-reference', log: false })
         if (engine !== null) store(node.system, { engine })
       })
     await world.start()

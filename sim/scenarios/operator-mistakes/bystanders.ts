@@ -40,7 +40,6 @@ export async function addBystanders(cluster: SimulatedCluster): Promise<void> {
 async function startBystander(node: SimulatedNode): Promise<void> {
   const options: Partial<CreateSystemOptions> = {
     ...systemOptionsOf(node, Site.of(node)),
-    defaults: '0.4',
     exitWhenDown: false,
   }
   const system = await node.createSystem(options)

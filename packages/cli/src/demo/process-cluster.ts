@@ -65,7 +65,6 @@ async function observe(
   const seeds = { name: 'processes', lookup }
   const observer = await processes.connect({
     name: 'observer',
-    defaults: '0.5',
     membership: true,
     seeds,
     lookupPeriodMs: LOOKUP_MS,

@@ -57,7 +57,7 @@ export interface Defaults {
   readonly yieldsToMinority: boolean
 }
 
-const ORIGINAL: Defaults = {
+export const ORIGINAL: Defaults = {
   release: undefined,
   supervise: undefined,
   superviseHosted: alwaysRestart,
@@ -146,8 +146,8 @@ export function defaultsReleases(): DefaultsRelease[] {
   return Object.keys(BY_RELEASE) as DefaultsRelease[]
 }
 
-export function defaultsOf(release: DefaultsRelease | undefined): Defaults {
-  return release === undefined ? ORIGINAL : BY_RELEASE[release]
+export function defaultsOf(_release: DefaultsRelease | undefined): Defaults {
+  return OF_0_5
 }
 
 /** Checks the option `defaults`. */

@@ -48,7 +48,6 @@ export class GroupCluster {
     const { hasDisks = false, hasMembership = true, groups = ['list'], optionsOf } = this.#options
     this.world.add(name, async (node) => {
       const system = await node.createSystem({
-        defaults: '0.4',
         seeds: node.others,
         ...(hasMembership && { membership: true }),
         log: (level, _path, line) => void ((level === 'warn' || level === 'error') && this.logs.push(line)),

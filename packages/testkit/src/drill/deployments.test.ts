@@ -111,7 +111,7 @@ test.serial('SIGTERM kills a process without a handler in a strict drill, and is
   const killed = /^SIGTERM kills n1, .*stopOnSignals/
   for (const [event, system] of [
     ['rolling-restart', { defaults: '0.5' }],
-    ['rolling-restart', { defaults: '0.5', stopOnSignals: ['SIGINT'] }],
+    ['rolling-restart', { stopOnSignals: ['SIGINT'] }],
     ['rollback', {}],
   ]) {
     const report = await drill(event, cluster({ system, perSecond: 9 }))

@@ -8,7 +8,7 @@ export const shop: Scenario = scenario({
   durationMs: 10_000,
   faults: { kinds: ['partition', 'pause'] },
   async start(node) {
-    const system = await node.createSystem({ defaults: '0.5', seeds: node.others })
+    const system = await node.createSystem({ seeds: node.others })
     if (node.name !== 'n1') return
     const ref = system.spawn(stock)
     await ref.ask('add', { name: 'tea', count: 5 })

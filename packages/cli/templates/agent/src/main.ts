@@ -38,7 +38,6 @@ const system = await startServer({
   server: createAdaptorServer(app),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose: [rules],
-  defaults: '0.5',
 })
 const conversations = entities(system, conversation({ model, refund }))
 

@@ -72,7 +72,6 @@ export const answers: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 5 },
   async start(node) {
     const system = await node.createSystem({
-      defaults: '0.5',
       seeds: node.others,
       membership: true,
       admit: ({ token }) => (token ? { id: token } : null),

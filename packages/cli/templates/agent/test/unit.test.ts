@@ -35,7 +35,6 @@ async function start(misbehave?: () => Promise<LanguageModelV4StreamResult>) {
   let page!: ClientEntities<Conversation>
   world.add('server', async (node) => {
     const system = await node.createSystem({
-      defaults: '0.5',
       membership: true,
       admit: () => ({ id: 'ada' }),
       expose: [rules],

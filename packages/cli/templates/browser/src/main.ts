@@ -20,7 +20,6 @@ const system = await startServer({
   server: createServer(route),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose,
-  defaults: '0.5',
 })
 entities(system, board)
 

@@ -16,7 +16,6 @@ export const pages: Scenario = scenario({
   faults: { kinds: ['crash', 'partition'], maxDown: 1 },
   async start(node) {
     const system = await node.createSystem({
-      defaults: '0.5',
       membership: true,
       admit: ({ token }) => (token ? { id: token } : null),
       expose,

@@ -14,7 +14,6 @@ test('a tab sees what another one writes, once, and another visitor does not', a
   // Node sends no cookies, so these pages send theirs as a token.
   const server = await createSystem({
     name: 'server',
-    defaults: '0.5',
     transport,
     membership: true,
     admit: ({ token }) => callerOf(token),

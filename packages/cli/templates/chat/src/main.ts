@@ -27,7 +27,6 @@ const system = await startServer({
   // A browser sends its cookie. A script passes the cookie as its token.
   admit: ({ headers, token }) => callerOf(sessions, headers.cookie ?? token),
   expose: rules(isMember),
-  defaults: '0.5',
 })
 const sessions = keyspace<Session>(system, 'sessions')
 const users = entities(system, user)

@@ -39,7 +39,6 @@ export const chat: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 10 },
   async start(node) {
     const system = await node.createSystem({
-      defaults: '0.5',
       seeds: node.others,
       membership: true,
       admit: ({ token }) => (token ? { id: token } : null),

@@ -18,7 +18,6 @@ async function setUp(t: TestContext) {
   const network = memoryNetwork()
   const server: ActorSystem = await createSystem({
     name: 'server',
-    defaults: '0.5',
     transport: memoryTransport({ network }),
     membership: true,
     admit: ({ token }) => (token ? { id: token } : null),

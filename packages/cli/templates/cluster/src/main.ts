@@ -3,7 +3,7 @@ import { startNode } from 'troupe/server'
 import { Desk, deskOf, seatsOf } from './seats.ts'
 
 // This reads the settings that README.md lists. The files in `deploy` set them for several machines.
-const system = await startNode({ defaults: '0.5' })
+const system = await startNode()
 
 // Every node has its own desk, and all desks share the seats.
 const seats = seatsOf(system)

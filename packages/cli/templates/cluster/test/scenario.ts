@@ -10,7 +10,7 @@ export const theatre: Scenario = scenario({
   thinkMs: 500,
   faults: { kinds: ['crash', 'partition'] },
   async start(node) {
-    const system = await node.createSystem({ defaults: '0.5', seeds: node.others, membership: true })
+    const system = await node.createSystem({ seeds: node.others, membership: true })
     store(system, { disk: node.disk })
     const desk = system.spawn(deskOf(seatsOf(system)))
     system.register(Desk, desk)

@@ -4,7 +4,7 @@ import { createSystem } from 'troupe'
 import { deskOf, seatsOf } from '../src/seats.ts'
 
 test('a seat is given to the first guest only', async () => {
-  const system = await createSystem({ name: 'test', defaults: '0.5' })
+  const system = await createSystem({ name: 'test' })
   const desk = system.spawn(deskOf(seatsOf(system)))
   assert.equal(await desk.ask('reserve', { seat: 'row1/a', guest: 'ada' }), true)
   assert.equal(await desk.ask('reserve', { seat: 'row1/a', guest: 'bob' }), false)

@@ -4,7 +4,7 @@ import { startNode } from 'troupe/server'
 import { account } from './account.ts'
 
 // This starts a node with a store on disk and a console, with the settings that README.md lists.
-const system = await startNode({ defaults: '0.5' })
+const system = await startNode()
 
 // A ref reaches its entity on any node. The first message creates the entity.
 const accounts = entities(system, account)

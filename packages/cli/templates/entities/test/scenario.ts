@@ -45,7 +45,6 @@ export const bank: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 10 },
   async start(node) {
     const system = await node.createSystem({
-      defaults: '0.5',
       seeds: node.others,
       membership: true,
       expose: [entitiesOf(Account, { messages: ['transfer'] })], // not `credit`, which would create money

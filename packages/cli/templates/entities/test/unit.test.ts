@@ -5,7 +5,7 @@ import { entities } from 'troupe/data'
 import { account, OPENING_CENTS } from '../src/account.ts'
 
 test('a transfer moves money, unless the balance is too low', async (t) => {
-  const system = await createSystem({ name: 'test', defaults: '0.5' })
+  const system = await createSystem({ name: 'test' })
   t.after(() => system.stop())
   const accounts = entities(system, account)
   const ada = accounts.get('ada')

@@ -34,6 +34,5 @@ function start(): Promise<ActorSystem> {
     // `next dev` takes another port if 3000 is busy, so the folder must not depend on the port.
     env: { DATA_FOLDER: 'data', ...process.env },
     admit: async ({ headers }) => (await node()).sessions.of(new Headers({ cookie: headers.cookie ?? '' })),
-    defaults: '0.5',
   })
 }

@@ -12,7 +12,7 @@ const ADA = 'ada@example.org'
 const NONE = new Headers()
 
 async function start(t: TestContext) {
-  const system = await createSystem({ name: 'test', defaults: '0.5', log: false })
+  const system = await createSystem({ name: 'test', log: false })
   t.after(() => system.stop())
   const inbox = new EventEmitter()
   const services = joinServices(system, async ({ to, text }) => void inbox.emit(to, text))
@@ -60,7 +60,7 @@ test('a user signs in again, but gets one link in a minute', async (t) => {
 })
 
 test('concurrent requests each increment a counter of the rate limit', async (t) => {
-  const system = await createSystem({ name: 'test', defaults: '0.5', log: false })
+  const system = await createSystem({ name: 'test', log: false })
   t.after(() => system.stop())
   const store = expiringStore(system)
   const counts = await Promise.all([1, 2, 3].map(() => store.increment('key', 600)))

@@ -36,7 +36,6 @@ export const payments: Scenario = scenario({
   network: { minLatencyMs: 1, meanLatencyMs: 5 },
   async start(node) {
     const system = await node.createSystem({
-      defaults: '0.5',
       seeds: node.others,
       membership: true,
       // The clients stand in for the routes of Next.js, so they may do more than pages.

@@ -14,7 +14,7 @@ process.env.ORIGIN = 'https://tasks.example.org'
 /** A node on virtual time, with ada's team. */
 async function start() {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'test', defaults: '0.5', runtime, log: false })
+  const system = await createSystem({ name: 'test', runtime, log: false })
   const sent: string[] = []
   const services = joinServices(system, async ({ to, subject }) => void sent.push(`${to}: ${subject}`))
   const run = <T>(work: Promise<T>) => within(runtime, work)

@@ -6,7 +6,7 @@ import { type Keyspace, keyspace, store, synchronous } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const SMALL: Program = { minMembers: 1 }
-const NEWEST: Program = { ...SMALL, defaults: '0.5' }
+const NEWEST: Program = { ...SMALL }
 const SOON = { timeoutMs: 3_000 } as const
 
 async function filled(names: string, program: Program = SMALL): Promise<StoreCluster> {

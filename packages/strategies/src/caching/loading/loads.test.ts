@@ -143,7 +143,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
 
   test(`a ${name} cache with the defaults of 0.5 returns no value that is too old, however long its loads stay late (C7)`, async (t) => {
     const lines = []
-    const system = { defaults: '0.5', log: (_level, _path, line) => lines.push(line) }
+    const system = { log: (_level, _path, line) => lines.push(line) }
     const tookMs = (_n, atMs) => (atMs < 30_000 ? 3_000 : 10)
     const { read } = await stage(tookMs, { loadTimeoutMs: 500, ttlMs: 200 }, kind, system)
     const answers = await read(36_000)

@@ -11,7 +11,7 @@ const pool = new pg.Pool({
 })
 
 // This reads the other settings that README.md lists. The database holds the data and lists the nodes, so there are no seeds.
-const system = await startNode({ engine: postgres(pool), defaults: '0.5' })
+const system = await startNode({ engine: postgres(pool) })
 // A stopping node still writes, so the pool closes last.
 system.onStop('connections-closed', 'pool', () => pool.end())
 

@@ -9,7 +9,6 @@ export const bankOnEngine: Scenario = scenario({
   async start(node) {
     const engine = node.outside(memoryEngine) // shared by all nodes, and survives their crashes
     const system = await node.createSystem({
-      defaults: '0.5',
       membership: engine.membership,
       expose: [entitiesOf(Account, { messages: ['transfer'] })],
     })
