@@ -16,6 +16,7 @@ export { resumeTrace } from './actor/cell/tracing.ts'
 export { type Handler, handlerOf, query, roleOf } from './actor/handler-roles.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { ActorRef, nodeOf } from './actor/ref.ts'
+export { resumeAfterWork } from './supervision/strategies.ts'
 
 // Links, peers and clients
 
