@@ -227,11 +227,7 @@ function addNodeCommand(cli: Invocation): void {
     .option('--listen <port>', 'PORT or HOST:PORT for other nodes; a public interface requires TROUPE_SECRET', '0')
     .option('--advertise <address>', 'address that other nodes dial, if it differs from --listen')
     .option('--seeds <addresses>', 'comma-separated addresses of other nodes; default TROUPE_SEEDS')
-    .option(
-      '--min-members <n>',
-      'nodes required to bootstrap the cluster; use a majority; default 1, or with --defaults a majority of the seeds',
-    )
-    .option('--defaults <release>', 'use the defaults of a release, such as 0.3')
+    .option('--min-members <n>', 'nodes required to bootstrap the cluster; default: a majority of the seeds')
     .option('--console <port>', 'PORT or HOST:PORT of the console; a public interface requires a token', '0')
     .option('--token <token>', 'token of the console; default TROUPE_TOKEN')
     .option('--allow-actions', 'allow ask, tell, drain, backup and other actions on this node')

@@ -481,11 +481,13 @@ test('each command names a misread variable of a .env file once, without its val
   }
 })
 
-slowTest('node --defaults selects the defaults of its system, and rejects an unknown release [release]', async (t) => {
-  const wrong = await called(['node', '--defaults', '0.3.0'])
-  t.is(wrong.status, 2)
-  t.regex(wrong.err, /"defaults" must be the string '0.3'/)
+test('node refuses an unknown flag', async (t) => {
+  const { status, err } = await called(['node', '--defaults', '0.5'])
+  t.is(status, 2)
+  t.regex(err, /unknown option '--defaults'/i)
+})
 
+slowTest('node refuses a type in memory in production [release]', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.mjs'),
@@ -496,15 +498,12 @@ slowTest('node --defaults selects the defaults of its system, and rejects an unk
     }`,
   )
   const command = fileURLToPath(new URL('./command.ts', import.meta.url))
-  const start = async (...flags) => {
-    const env = { ...process.env, NODE_ENV: 'production' }
-    const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs', ...flags], { cwd: folder, env })
-    t.teardown(() => child.kill())
-    const [chunks, [status]] = await Promise.all([child.stderr.toArray(), once(child, 'exit')])
-    return { status, isRefused: status !== 0 && chunks.join('').includes('inMemory') }
-  }
-  t.deepEqual(await start(), { status: 0, isRefused: false })
-  t.deepEqual(await start('--defaults', '0.3'), { status: 1, isRefused: true })
+  const env = { ...process.env, NODE_ENV: 'production' }
+  const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs'], { cwd: folder, env })
+  t.teardown(() => child.kill())
+  const [chunks, [status]] = await Promise.all([child.stderr.toArray(), once(child, 'exit')])
+  t.is(status, 1)
+  t.regex(chunks.join(''), /inMemory/)
 })
 
 slowTest('node runs the actors of a file until it is drained, and delivers their output', async (t) => {
@@ -858,10 +857,6 @@ for (const [name, settings] of Object.entries(READ_BY_TROUPE))
     const own = sourceOf(name).match(/(?<=process\.env\.)[A-Z_]+/g) ?? []
     t.deepEqual(listed.sort(), [...new Set([...settings, ...own])].sort())
   })
-
-test('no template sets the single options of its defaults', (t) => {
-  for (const name of Object.keys(READ_BY_TROUPE)) t.notRegex(sourceOf(name), /clientErrors|blockOn/, name)
-})
 
 test('the package server documents each setting that it reads', (t) => {
   const source = ['settings', 'server', 'start-node'].map((name) => read(`../../../server/src/${name}.ts`)).join('')

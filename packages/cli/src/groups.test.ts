@@ -29,7 +29,7 @@ async function served(t, names, zones, copies = 1) {
   for (const name of names) {
     const seeds = systems.map(({ address }) => address)
     const options = { name, seeds, transport: network.transport(), membership: { foundAfterMs: 100 } }
-    const system = await createSystem({ defaults: '0.4', askTimeoutMs: 60_000, log: false, ...options })
+    const system = await createSystem({ askTimeoutMs: 60_000, log: false, ...options })
     systems.push(system)
   }
   t.teardown(() => Promise.all(systems.map((system) => system.stop())))

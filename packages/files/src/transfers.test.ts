@@ -21,7 +21,7 @@ async function cluster() {
   const on = {}
   for (const name of [...HOSTS, 'app'])
     world.add(name, async (node) => {
-      const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 }, defaults: '0.3' })
+      const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 } })
       store(system, { disk: node.disk })
       on[name] = await fileSystem(system, { inMemory: name !== 'app' })
     })

@@ -1,5 +1,5 @@
 import { type ConsoleOptions, serveConsole } from '@troupe/console'
-import { type ActorSystem, alwaysRestart, type CreateSystemOptions, createSystem } from '@troupe/core'
+import { type ActorSystem, type CreateSystemOptions, createSystem } from '@troupe/core'
 import { reportJoin } from './processes/child.ts'
 
 /** The steps of a start, in their order. */
@@ -16,7 +16,7 @@ export interface LaunchPlan {
   readonly explain: (error: Error, part: 'system' | 'console') => Error
 }
 
-/** Starts a node that supervises its actors, stops gracefully on a signal, and has a console. Stops it if a step fails. */
+/** Starts a node that stops gracefully on a signal, and has a console. Stops it if a step fails. */
 export function launch(plan: LaunchPlan): Promise<ActorSystem> {
   const starting = start(plan)
   reportJoin(starting, Boolean(plan.system.membership))
@@ -24,8 +24,7 @@ export function launch(plan: LaunchPlan): Promise<ActorSystem> {
 }
 
 async function start(plan: LaunchPlan): Promise<ActorSystem> {
-  const supervision = plan.system.defaults === undefined ? { supervise: alwaysRestart } : {}
-  const system = await createSystem({ ...supervision, stopOnSignals: true, ...plan.system }).catch((error) => {
+  const system = await createSystem({ stopOnSignals: true, ...plan.system }).catch((error) => {
     throw plan.explain(error, 'system')
   })
   for (const warning of plan.warnings ?? []) system.log.warn(warning)

@@ -5,8 +5,8 @@ import { MEMBERSHIP_BY_SEEDS, Settings } from './settings.ts'
 import { planStoredNode } from './stored-node.ts'
 
 /** @param lists the names of each node's seeds, which a test may change between its runs */
-function clusterOf(lists, defaults) {
-  const world = new World({ seed: 1, ...(defaults && { defaults }) })
+function clusterOf(lists) {
+  const world = new World({ seed: 1 })
   const lines = []
   const addressOf = (node, name) => node.address.replace(`//${node.name}`, `//${name}`)
   for (const name of 'abcde')
@@ -62,8 +62,8 @@ test('a seed that is down does not delay the first start', async (t) => {
   t.is(upOn('a').length, 2)
 })
 
-test("with defaults '0.4', a node whose only seed is another one waits for it, and says so", async (t) => {
-  const { world, upOn, boot, lines } = clusterOf({ a: 'a', b: 'a' }, '0.4')
+test('a node whose only seed is another one waits for it, and says so', async (t) => {
+  const { world, upOn, boot, lines } = clusterOf({ a: 'a', b: 'a' })
   await boot('b')
   await world.advance(60_000)
   t.deepEqual(upOn('b'), [])
@@ -74,17 +74,8 @@ test("with defaults '0.4', a node whose only seed is another one waits for it, a
   t.deepEqual(upOn('b'), ['a', 'b'])
 })
 
-test("before defaults '0.4', a node whose only seed is unreachable starts alone, with a warning", async (t) => {
-  const { world, upOn, boot, lines } = clusterOf({ b: 'a' }, '0.3')
-  await boot('b')
-  await world.advance(20_000)
-
-  t.deepEqual(upOn('b'), ['b'])
-  t.regex(lines.join('\n'), /seed sim:\/\/a is unreachable/)
-})
-
-test("with defaults '0.4', a node outside the list of seeds does not count for its majority", async (t) => {
-  const { world, upOn, boot } = clusterOf({ b: 'abc', c: 'abc', d: 'abc' }, '0.4')
+test('a node outside the list of seeds does not count for its majority', async (t) => {
+  const { world, upOn, boot } = clusterOf({ b: 'abc', c: 'abc', d: 'abc' })
   await boot('cd')
   await world.advance(20_000)
   t.deepEqual(upOn('c'), [])
@@ -94,8 +85,8 @@ test("with defaults '0.4', a node outside the list of seeds does not count for i
   t.is(upOn('c').length, 3)
 })
 
-test("with defaults '0.4', a node that lists only itself starts, also under another name", async (t) => {
-  const { world, upOn, boot } = clusterOf({ a: 'a' }, '0.4')
+test('a node that lists only itself starts, also under another name', async (t) => {
+  const { world, upOn, boot } = clusterOf({ a: 'a' })
   world.add('f', (node) => {
     const { transport } = node
     const dial = (_alias, signal) => transport.dial(node.address, signal)

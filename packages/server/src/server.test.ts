@@ -463,10 +463,10 @@ slowTest('startServer warns once if its seeds or its membership cancel another s
     [{ engine: newEngine() }, { SEEDS }, /gossip instead of the member list/],
     [{ engine: newEngine(), membership }, {}, /\.\.\.engine\.membership/],
     [{ engine: newEngine(), membership: undefined }, {}, /\.\.\.engine\.membership/],
-    [{ membership }, { SEEDS }, /add minMembers: 2/],
+    [{ membership: undefined }, { SEEDS }, /omit that option/],
     [{ engine, membership: { ...engine.membership, ...membership } }, {}],
     [{ membership: { ...membership, minMembers: 2 } }, { SEEDS }],
-    [{ membership, defaults: '0.3' }, { SEEDS }],
+    [{ membership }, { SEEDS }],
     [{}, { SEEDS }],
   ]
   for (const [i, [options, settings, expected]] of cases.entries()) {

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { CreateSystemOptions } from '@troupe/core'
-import { HAS_STATED_SEEDS, majorityOfSeeds } from '@troupe/core/hooks/internal'
+import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import type { WebSocketTransport } from '@troupe/transport-ws'
@@ -74,7 +74,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
 
 /** The option `membership` replaces the whole planned one. A merge would change the rules that running members compare. */
 function membershipWarnings({ engine, seeds, options }: StoredNode): readonly string[] {
-  const { membership, defaults } = options
+  const { membership } = options
   if (!('membership' in options) || membership === false) return []
   const given = typeof membership === 'object' ? { ...membership } : {}
   if ('table' in given) return []
@@ -83,10 +83,6 @@ function membershipWarnings({ engine, seeds, options }: StoredNode): readonly st
     return [
       `${replaces} the member list of the engine, so this node finds no others; begin it with { ...engine.membership }`,
     ]
-  const minMembers = majorityOfSeeds(seeds)
-  // `defaults` gives a member the majority of its seeds.
-  if (minMembers === 1 || 'minMembers' in given || (membership !== undefined && defaults !== undefined)) return []
-  return [
-    `${replaces} the wait for a majority of the seeds, so two clusters may start; add minMembers: ${minMembers} to it on all nodes together, or set defaults: '0.3' in a rolling update`,
-  ]
+  if (seeds.length === 0 || membership !== undefined) return []
+  return [`${replaces} the member list of SEEDS, so this node is no member; omit that option`]
 }

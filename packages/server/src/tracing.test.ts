@@ -53,7 +53,7 @@ function inRequest(request, task) {
 
 async function start(t, options = {}) {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'a', defaults: '0.3', runtime, log: false, ...options })
+  const system = await createSystem({ name: 'a', runtime, log: false, ...options })
   traceWith(system, api)
   t.teardown(() => within(runtime, system.stop(), 60_000))
   const post = (path, body) =>

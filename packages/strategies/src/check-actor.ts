@@ -1,5 +1,5 @@
-import { type AnyRef, alwaysRestart, InvalidOptionError, type Supervision } from '@troupe/core'
-import { defaultsAround } from '@troupe/core/hooks/internal'
+import { InvalidOptionError, type Supervision } from '@troupe/core'
+import { resumeAfterWork } from '@troupe/core/internal'
 
 /** Rejects a value that is not an actor, such as a ref, before it is spawned. @throws {InvalidOptionError} */
 export function checkActor(where: string, option: string, given: unknown): void {
@@ -16,6 +16,6 @@ interface AnyActor {
  * Returns the supervision of an actor that this library spawns for a user. By default
  * neither a bad request nor an outage stops the actor for good.
  */
-export function supervisionOf(self: AnyRef, { options }: AnyActor, given: Supervision | undefined): Supervision {
-  return given ?? options?.supervise ?? defaultsAround(self)?.superviseHosted ?? alwaysRestart
+export function supervisionOf({ options }: AnyActor, given: Supervision | undefined): Supervision {
+  return given ?? options?.supervise ?? resumeAfterWork
 }

@@ -9,7 +9,6 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { defaultsAround } from '@troupe/core/hooks/internal'
 import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
@@ -51,10 +50,7 @@ export function refuseObserver<P>(ctx: Context<P>, name: string, payload: unknow
   const request = payload as { readonly step?: unknown; readonly observer?: unknown } | null | undefined
   if (request?.step !== 'join' || !(request.observer instanceof ActorRef)) return null
   const expected = 'one actor, because a router would show only the values of one target; observe each target'
-  const error = new InvalidOptionError(`observe "${name}"`, 'ref', expected, ctx.self.path)
-  if (defaultsAround(ctx.self)?.refusesObservers === true) return ctx.replyError(error)
-  warnLimited(ctx, error.message)
-  return null
+  return ctx.replyError(new InvalidOptionError(`observe "${name}"`, 'ref', expected, ctx.self.path))
 }
 
 /** Gives an actor the role by which inspectors tell it from the others of its protocol. A pool behind a node stays a pool. */

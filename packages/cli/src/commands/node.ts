@@ -1,13 +1,7 @@
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import {
-  type ActorSystem,
-  type CreateSystemOptions,
-  type DefaultsRelease,
-  type Transport,
-  TroupeError,
-} from '@troupe/core'
+import { type ActorSystem, type CreateSystemOptions, type Transport, TroupeError } from '@troupe/core'
 import { launch, listOf, secretOf } from '@troupe/server/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { flushed } from '../process-terminal.ts'
@@ -22,7 +16,6 @@ export interface NodeCommandOptions {
   /** Separated by commas or white space. */
   readonly seeds?: string
   readonly minMembers?: string
-  readonly defaults?: DefaultsRelease
   readonly console: string
   readonly token?: string
   readonly allowActions?: boolean
@@ -85,7 +78,7 @@ async function startOf(file: string, folder: string): Promise<Start> {
 }
 
 function systemOptions(options: NodeCommandOptions, env: Terminal['env']): CreateSystemOptions {
-  const { name, advertise, minMembers, defaults } = options
+  const { name, advertise, minMembers } = options
   const listen = endpoint('listen', options.listen)
   const seeds = listOf(options.seeds ?? env.TROUPE_SEEDS).map(addressOf)
   const secret = secretOf(env.TROUPE_SECRET)
@@ -94,7 +87,6 @@ function systemOptions(options: NodeCommandOptions, env: Terminal['env']): Creat
     transport: transportOf(listen, advertise),
     seeds,
     membership: minMembers === undefined ? true : { minMembers: count('min-members', minMembers) },
-    ...(defaults !== undefined && { defaults }),
     ...(secret !== undefined && { secret }),
   }
 }

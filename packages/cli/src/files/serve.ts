@@ -45,8 +45,6 @@ export async function startFilesNode(
   const folder = roles.storage ? join(settings.folder(settings.nodeEndpoint('PORT').port), 'blocks') : undefined
 
   const engine = database === undefined ? undefined : await engineAt(database)
-  // Later defaults would keep existing file systems from starting after a full stop: with retired nodes in `SEEDS`, or without the
-  // host that stopped last.
   const system = await startNode({ engine, env })
   for (const warning of settings.warningsOf('FILES_', Object.keys(SETTINGS))) system.log.warn(warning)
   const stopped = untilStopped(system)

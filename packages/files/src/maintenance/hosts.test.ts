@@ -286,7 +286,7 @@ async function started(hosts, minCopies = {}) {
   for (const name of hosts)
     world.add(name, async (node) => {
       const cluster = hosts.length === 1 ? { transport: undefined } : { seeds: node.others, membership: true }
-      const system = await node.createSystem({ ...cluster, defaults: '0.3' })
+      const system = await node.createSystem({ ...cluster })
       const room = async () => ({ freeBytes: free[name]?.() ?? 16 * MIB, totalBytes: 16 * MIB })
       store(system, { disk: Object.assign(node.disk, { room }) })
       names[name] = joinStoredNames(system, true)

@@ -33,7 +33,6 @@ test("a member gets the causes of an entity's failure, also for the log of an HT
         seeds: nodes.map((node) => node.system.address),
         admit: () => ({ id: 'ada' }),
         expose: [entitiesOf(Till, { messages: ['charge', 'chargeAndRemind'] })],
-        defaults: '0.3',
         log: (_level, _path, line, error) => logged.push({ line, error }),
       })
       nodes.push({ system, logged, tills: entities(system, till, { shards: 1 }) })

@@ -48,7 +48,7 @@ export interface NodeOptions {
   readonly tellTimeoutMs?: number
   /** Its weight in the balancers and groups that `follow` it, unless `$add` gives it another one. Default 1. */
   readonly weight?: number
-  /** The supervision of the service. Default: that of `defaults`, or `alwaysRestart`. The node stops when its service does. */
+  /** The supervision of the service. Default: its own, or it resumes after a failure. The node stops when its service does. */
   readonly supervise?: Supervision
 }
 
@@ -117,7 +117,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
       if (options.weight !== undefined) announceWeight(ctx, options.weight)
       const ref = ctx.spawn(withRole('service', hosted(service)), {
         name: SERVICE_NAME,
-        supervise: supervisionOf(ctx.self, service, options.supervise),
+        supervise: supervisionOf(service, options.supervise),
       })
       ctx.watch(ref, '$ended')
       return new Node(ctx, ref, { ...DEFAULTS, ...defined(options) })

@@ -70,7 +70,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
       const fence = new Fence(options.highest)
       const ref = ctx.spawn(resource, {
         name: 'resource',
-        supervise: supervisionOf(ctx.self, resource, options.supervise),
+        supervise: supervisionOf(resource, options.supervise),
       })
       ctx.watch(ref, '$ended', { epoch: 0 })
       return {
@@ -93,7 +93,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
 export interface FencedOptions {
   /** The highest epoch so far, if the resource has stored it. Default 0. */
   readonly highest?: number
-  /** The supervision of the resource. Default: that of `defaults`, or `alwaysRestart`. This actor stops when the resource does. */
+  /** The supervision of the resource. Default: its own, or it resumes after a failure. This actor stops when the resource does. */
   readonly supervise?: Supervision
 }
 

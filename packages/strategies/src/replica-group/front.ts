@@ -1,5 +1,5 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { defaultsAround, explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { explainTimeout, withReads } from '@troupe/core/hooks/internal'
 import { type Handler, toError, warnLimited } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
@@ -32,7 +32,6 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
     protocol<Front>(facade.id),
     (ctx) => {
       const client = new Client(ctx, `replica group "${name}"`, true)
-      const mayOvertake = program.isStateMachine && defaultsAround(ctx.self)?.ordersQueries !== true
       const told = new ToldWrites(ctx, `replica group "${name}"`)
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
       let route: Pick<Route, 'history' | 'conflict'> = { history: null, conflict: null }
@@ -63,7 +62,6 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
           if (route.history === null) return ctx.stash()
           const wrapped = facade.wrap(message, payload)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)
-          if (kind === 'read' && mayOvertake) return client.addOvertaking(wrapped)
           return isTold ? client.addTold(wrapped, told.add(message)) : client.add(wrapped, kind)
         }
       }

@@ -755,7 +755,7 @@ function newSite(names, { strategy, hasDisk, system, optionsOf, withoutGroup = n
   for (const name of names)
     world.add(name, async (node) => {
       const log = (level, _path, line) => (level === 'warn' || level === 'error') && site.logs.push(line)
-      await node.createSystem({ defaults: '0.4', seeds: node.others, membership: true, log, ...system })
+      await node.createSystem({ seeds: node.others, membership: true, log, ...system })
       const machine = () => (site.machines[name] = list((item) => item === 'x' && site.rejectsX.has(name)))
       const options = { strategy, disk: hasDisk ? node.disk : undefined, ...optionsOf?.(name, node) }
       if (!withoutGroup.has(name)) site.groups[name] = replicaGroup(node.system, 'list', machine, options)

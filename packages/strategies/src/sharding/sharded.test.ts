@@ -26,7 +26,7 @@ const upTo = (count) => Array.from({ length: count }, (_, n) => n)
 async function start(t, strategy) {
   const warnings = []
   const log = (level, _path, line) => level === 'warn' && warnings.push(line)
-  const system = await createSystem({ name: 'a', defaults: '0.4', log })
+  const system = await createSystem({ name: 'a', log })
   t.teardown(() => system.stop())
   const shards = shardsBy(() => system.spawn(actor(Diary, () => diaryOn(new Map()))))
   return { system, shards, warnings, diary: system.spawn(sharded(Diary, { strategy, shards, keys })) }

@@ -13,7 +13,7 @@ export class GroupSite {
   readonly #names: readonly string[]
 
   /** @param names one letter for each node @param join called once the node has its system */
-  constructor(names: string, join: (node: SimulatedNode) => AnyRef, seed = 1, defaults: '0.4' | '0.5' = '0.4') {
+  constructor(names: string, join: (node: SimulatedNode) => AnyRef, seed = 1) {
     this.world = new World({ seed })
     this.#names = [...names]
     const log = (level: string, _path: string, line: string): void => {
@@ -21,7 +21,7 @@ export class GroupSite {
     }
     for (const name of names)
       this.world.add(name, async (node) => {
-        await node.createSystem({ defaults, seeds: node.others, log })
+        await node.createSystem({ seeds: node.others, log })
         this.refs[name] = join(node) as Loose
       })
   }

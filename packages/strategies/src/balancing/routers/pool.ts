@@ -30,7 +30,7 @@ export interface PoolOptions extends RouterOptions {
    * known, and later messages do not overtake that message.
    */
   readonly size: number
-  /** Supervises the routees. Default: that of `defaults`, or `alwaysRestart`, which keeps the queue of a failed routee. */
+  /** Supervises the routees. Default: their own, or a failed routee resumes, and keeps its queue. */
   readonly supervise?: Supervision
   /**
    * How long after the end of a routee it is replaced, in ms; false: never. Default 100. The new one gets the keys of the
@@ -110,7 +110,7 @@ export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptio
       new Pool(ctx, withRole('routee', hosted(definition)), {
         ...DEFAULTS,
         ...defined(options),
-        supervise: supervisionOf(ctx.self, definition, options.supervise),
+        supervise: supervisionOf(definition, options.supervise),
       }).handlers,
     { supervise: alwaysResume },
   )

@@ -1,5 +1,4 @@
 import type { Context } from '@troupe/core'
-import { defaultsAround } from '@troupe/core/hooks/internal'
 import { warnLimited } from '@troupe/core/internal'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, Loader } from '../cache-options.ts'
@@ -291,16 +290,9 @@ export class Finder {
 
   /** The source may have been read at the start of the load, so the delay counts as age. @returns null if the value is too old */
   #late(key: string, cached: Cached, lateMs: number): Cached | null {
-    if (!this.#loads.isSlow(key)) return this.#entries.aged(cached, lateMs)
-    const isExempt = this.#mayBeTooOld(key)
-    const consequence = isExempt ? 'its values can be older than ttlMs allows' : 'its reads can fail'
-    warnLimited(this.#ctx, `the loads of a key stay late, so ${consequence}; raise loadTimeoutMs`)
-    return isExempt ? cached : this.#entries.aged(cached, lateMs)
-  }
-
-  /** No load of a slow key may ever be new enough. Programs with earlier defaults rely on getting its values anyway. */
-  #mayBeTooOld(key: string): boolean {
-    return this.#loads.isSlow(key) && defaultsAround(this.#ctx.self)?.strictCacheAge !== true
+    if (this.#loads.isSlow(key))
+      warnLimited(this.#ctx, 'the loads of a key stay late, so its reads can fail; raise loadTimeoutMs')
+    return this.#entries.aged(cached, lateMs)
   }
 
   /** Answers with the entry that a write has stored during the load. The source may have a later write, which the next get would miss. */

@@ -133,15 +133,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
     t.not(answers.at(-1).value, 'failed')
   })
 
-  test(`a ${name} cache serves a key whose loads are always too late, and warns`, async (t) => {
-    const lines = []
-    const log = (_level, _path, line) => lines.push(line)
-    const { read } = await stage(() => 1_400, { loadTimeoutMs: 500, ttlMs: 500 }, kind, { log })
-    t.true((await read(8_000)).filter(({ value }) => value !== 'failed').length > 20)
-    t.regex(lines.join(), /older than ttlMs allows; raise loadTimeoutMs/)
-  })
-
-  test(`a ${name} cache with the defaults of 0.5 returns no value that is too old, however long its loads stay late (C7)`, async (t) => {
+  test(`a ${name} cache returns no value that is too old, however long its loads stay late (C7)`, async (t) => {
     const lines = []
     const system = { log: (_level, _path, line) => lines.push(line) }
     const tookMs = (_n, atMs) => (atMs < 30_000 ? 3_000 : 10)

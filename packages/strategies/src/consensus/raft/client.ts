@@ -50,8 +50,6 @@ interface Request {
   /** Overdue attempts that may still be answered. Their members have the request, and do not get it again. */
   overdue: readonly Attempt[]
   readonly isTold?: true
-  /** Set for a read of an ordered client that waits for no earlier write. */
-  readonly overtakes?: true
   /** Set for a query of the user, once it was sent. */
   suspicion?: SuspectQuery
 }
@@ -114,8 +112,6 @@ export class Client {
   #suspectedMs = Number.NEGATIVE_INFINITY
   /** The requests that were never sent, in their order; null unless this client is ordered. */
   readonly #unsent: Set<number> | null
-  /** The numbers of the open writes that were told. */
-  readonly #told = new Set<number>()
   #floor = new Floor()
 
   /** @param isOrdered whether writes and reads take effect in the order in which they were added */
@@ -145,7 +141,6 @@ export class Client {
     const requests = [...this.#requests.values()]
     this.#requests.clear()
     this.#unsent?.clear()
-    this.#told.clear()
     this.#floor = new Floor()
     this.#forgetSession()
     this.#opening = null
@@ -223,16 +218,6 @@ export class Client {
     return reply
   }
 
-  /** Adds a read that may overtake the writes that were asked. While a told write is open, it keeps its place. */
-  addOvertaking(payload: unknown): Deferred<unknown> {
-    if (this.#told.size > 0) return this.add(payload, 'read')
-    const untilMs = this.#deadline
-    const reply = this.#ctx.reply<unknown>()
-    const request = { reply, untilMs, kind: 'read', payload, overtakes: true } as const
-    this.#start({ ...request, place: null, isForNearest: false, attempt: null, overdue: NONE })
-    return reply
-  }
-
   /** Whether a member on this node can answer a recent read now. If so, its state counts as seen. */
   mayReadFrom(local: RecentReads): boolean {
     const floor = this.#floor.current
@@ -255,8 +240,6 @@ export class Client {
   #start(request: Request): void {
     const number = ++this.#lastNumber
     this.#requests.set(number, request)
-    if (request.isTold) this.#told.add(number)
-    if (request.overtakes) return void this.#send(number)
     // Otherwise it is sent after the earlier ones.
     if (this.#unsent === null || this.#unsent.size === 0) this.#send(number)
     if (request.place === null && this.#requests.has(number)) this.#unsent?.add(number)
@@ -381,8 +364,8 @@ export class Client {
   }
 
   /** The sequence number of the last unanswered operation before a request; 0 if there is none. */
-  #predecessorOf({ place, overtakes }: Request): number {
-    if (overtakes || place?.session !== this.#session || this.#unanswered.size === 0) return 0
+  #predecessorOf({ place }: Request): number {
+    if (place?.session !== this.#session || this.#unanswered.size === 0) return 0
     let sequence = place.sequence - 1
     if (this.#unanswered.has(sequence)) return sequence
     const [first] = this.#unanswered
@@ -394,7 +377,7 @@ export class Client {
   #sendSuccessors(number: number, hasFailed: boolean): void {
     for (let next = number + 1; next <= this.#lastNumber; next++) {
       const request = this.#requests.get(next)
-      if (request === undefined || request.overtakes) continue
+      if (request === undefined) continue
       if (request.place === null) return
       if (hasFailed) {
         request.attempt = null
@@ -580,7 +563,6 @@ export class Client {
   #end(number: number, { kind, place }: Request, hasFailed: boolean): void {
     this.#requests.delete(number)
     this.#unsent?.delete(number)
-    this.#told.delete(number)
     if (place === null || !isWrite(kind)) return
     if (place.session === this.#session) this.#unanswered.delete(place.sequence)
     if (this.#unsent !== null) this.#sendSuccessors(number, hasFailed)

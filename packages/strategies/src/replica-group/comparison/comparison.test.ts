@@ -106,9 +106,9 @@ test('equal replicas are not reported, even if an asynchronous primary loses wri
 
 // Drills
 
-const drillOf = (event, join, message, defaults = '0.4') =>
+const drillOf = (event, join, message) =>
   drill(event, {
-    start: async (node) => join(await node.createSystem({ defaults, seeds: node.others, log: false }), node),
+    start: async (node) => join(await node.createSystem({ seeds: node.others, log: false }), node),
     request: (ref, index) => ref.ask(message, index),
     perSecond: 2,
     stableMs: 2_000,
@@ -121,15 +121,11 @@ test('a drill fails for an actor whose replicas differ, and passes for one whose
   t.deepEqual((await drillOf('rolling-restart', join, 'count')).overBudget, {})
 })
 
-test('a snapshot that omits the state fails a strict drill without countLost, and is a warning of others', async (t) => {
+test('a snapshot that omits the state fails a drill without countLost', async (t) => {
   const forgetful = (count = 0) => ({ apply: () => ++count, snapshot: () => null, restore() {} })
   const join = (system, { disk }) => replicaGroup(system, 'counter', forgetful, { disk })
-  const lenient = await drillOf('rolling-restart', join, 'write')
-  const strict = await drillOf('replace-machines', join, 'write', '0.5')
-
-  t.deepEqual(lenient.overBudget, {})
-  for (const text of [lenient.warnings.operator, strict.overBudget.operator])
-    t.regex(text, /different results for the operation \d+/)
+  for (const event of ['rolling-restart', 'replace-machines'])
+    t.regex((await drillOf(event, join, 'write')).overBudget.operator, /different results for the operation \d+/)
 })
 
 // Hashes

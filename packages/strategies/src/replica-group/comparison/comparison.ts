@@ -108,11 +108,11 @@ export class Comparison {
     this.#states.delete(id)
     if (this.#reported.has(id)) return
     this.#reported.add(id)
-    const { name, program } = this.#settings
+    const { name } = this.#settings
     const text =
       `replica group "${name}" has ${difference} on ${this.#system.name} and ${node}, so a failover may change acknowledged writes; ` +
       'make the code deterministic, change nothing in a query, keep the whole state in its snapshot, and raise its version when a rule changes'
     this.#ctx.log.warn(text)
-    this.#system.extension(defects).report?.({ text, isTolerated: program.isStateMachine })
+    this.#system.extension(defects).report?.({ text })
   }
 }

@@ -48,7 +48,6 @@ export function actorProgram(
       const fields = Object.entries(state)
       return fields.length > MAX_FIELDS ? [['state', state]] : fields.map(([name, value]) => [`field "${name}"`, value])
     },
-    isStateMachine: false,
   }
 }
 

@@ -16,8 +16,6 @@ export interface Program {
   describe(operation: unknown): string
   /** The parts of a machine's state that replicas compare, with their names; null if it cannot be read in one piece. */
   partsOf(machine: AnyMachine): readonly (readonly [name: string, value: unknown])[] | null
-  /** Programs of 0.4.0 have state machines, so the stricter rules apply to those only with the defaults of 0.5. */
-  readonly isStateMachine: boolean
 }
 
 /** The messages of the ref of a group. */

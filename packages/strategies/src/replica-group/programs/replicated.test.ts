@@ -79,7 +79,7 @@ test('the ref of a replicated actor works behind a node, a balancer and a cache'
 test('a client reaches the messages of an exposed replicated actor, but not those of its group', async (t) => {
   const world = new World({ seed: 1 })
   world.add('a', async (node) => {
-    const system = await node.createSystem({ defaults: '0.4', expose: [Office], log: false })
+    const system = await node.createSystem({ expose: [Office], log: false })
     system.register(Office, replicaGroup(system, office, { copies: 1 }))
   })
   world.add('page', () => {}, true)
@@ -261,7 +261,7 @@ async function disorderUnderFaults(code, seed) {
   const strategy = [new Majority(), new PrimaryBackup(), new Synchronous()][seed % 3]
   const join = ({ system, name, disk }) =>
     replicaGroup(system, 'list', code, { strategy, disk, holdsCopies: name !== 'd' })
-  const site = await new GroupSite('abcd', join, seed, code === list ? '0.4' : '0.5').start()
+  const site = await new GroupSite('abcd', join, seed).start()
   const { world, refs } = site
   const patient = { timeoutMs: 60_000 }
   const checks = []

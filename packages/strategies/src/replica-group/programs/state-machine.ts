@@ -42,7 +42,6 @@ export function machineProgram(make: () => UserMachine, group: string, options: 
     prepare: (operation) => operation,
     describe,
     partsOf: (machine) => (machine.rows === undefined ? [['snapshot', machine.snapshot()]] : null),
-    isStateMachine: true,
   }
 }
 

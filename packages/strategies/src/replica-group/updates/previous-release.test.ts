@@ -7,7 +7,7 @@ import { previousRelease } from '../../testing/virtual-nodes.ts'
 
 const RELEASES = { old: await previousRelease(), new: { createSystem, replicaGroup } }
 
-/** Three nodes with disks, which start with 0.4.0. @param options those of the group on nodes of this release */
+/** Three nodes with disks, which start with 0.5.0. @param options those of the group on nodes of this release */
 async function mixedSite(options = {}) {
   const world = new World({ seed: 1 })
   const nodes = {}
@@ -23,7 +23,14 @@ async function mixedSite(options = {}) {
     world.add(name, async ({ version, runtime, transport, others, disk }) => {
       const isNew = version === 'new'
       const troupe = RELEASES[isNew ? 'new' : 'old']
-      const system = await troupe.createSystem({ name, runtime, transport, seeds: others, defaults: '0.4', log })
+      const system = await troupe.createSystem({
+        name,
+        runtime,
+        transport,
+        seeds: others,
+        log,
+        ...(!isNew && { defaults: '0.5' }),
+      })
       nodes[name] = { system, group: troupe.replicaGroup(system, 'counter', counter, { disk, ...(isNew && options) }) }
     })
   await world.start()
@@ -47,7 +54,7 @@ async function mixedSite(options = {}) {
 }
 
 for (const order of ['abc', 'bca', 'cab'])
-  test(`a group of 0.4.0 is updated and rolled back in the order ${order}, and keeps all writes`, async (t) => {
+  test(`a group of 0.5.0 is updated and rolled back in the order ${order}, and keeps all writes`, async (t) => {
     const site = await mixedSite()
     const updated = new Set()
     let count = 0
@@ -61,7 +68,7 @@ for (const order of ['abc', 'bca', 'cab'])
     t.deepEqual(site.logs, [])
   })
 
-test('the version of a group waits for its last node of 0.4.0, which then cannot return', async (t) => {
+test('the version of a group waits for its last node of 0.5.0, which then cannot return', async (t) => {
   const site = await mixedSite({ version: 2, migrate: ({ count }) => ({ count: count + 100 }) })
   const counts = []
   for (const name of 'abc') {

@@ -1,5 +1,5 @@
 // [slow]
-// The option `defaults`, and the first mistakes of a program. They concern all packages below this one.
+// Default settings, and the first mistakes of a program. They concern all packages below this one.
 import { getEventListeners } from 'node:events'
 import { parseEnv } from 'node:util'
 import { runInNewContext } from 'node:vm'
@@ -18,7 +18,6 @@ import { httpClient } from './http-client/client.ts'
 import { httpHandler, startNode } from './index.ts'
 import { settingWarnings } from './setting-warnings.ts'
 
-const defaults = '0.3'
 const Parser = protocol('parser')
 const parser = actor(Parser, () => ({ parse: (text) => JSON.parse(text) }))
 const cart = entity(protocol('cart'), () => ({}))
@@ -30,15 +29,7 @@ async function started(options = {}, isProduction = false) {
   return { runtime, warnings, system: await createSystem({ name: 'a', runtime, log: logTo(warnings), ...options }) }
 }
 
-test('an unknown value of defaults is rejected with the known ones', async (t) => {
-  for (const defaults of ['0.2', '0.3.0', 0.3, 'toString', null])
-    await t.throwsAsync(started({ defaults }), {
-      code: 'INVALID_OPTION',
-      message: /"defaults" must be the string '0.3'/,
-    })
-})
-
-test('a failed actor restarts only with defaults, unless supervise is explicit', async (t) => {
+test('a failed actor continues, unless supervise is explicit', async (t) => {
   const survives = async (options) => {
     const alone = await behave(parser, options)
     await alone.handle('parse', '{')
@@ -47,12 +38,11 @@ test('a failed actor restarts only with defaults, unless supervise is explicit',
       () => false,
     )
   }
-  t.true(await survives({ defaults }))
-  t.false(await survives({}))
-  t.false(await survives({ defaults, supervise: stopOnFailure }))
+  t.true(await survives({}))
+  t.false(await survives({ supervise: stopOnFailure }))
 })
 
-test('defaults hide a thrown error from a client, unless clientErrors is explicit', async (t) => {
+test('a thrown error is hidden from a client, unless clientErrors is explicit', async (t) => {
   const isShown = async (options) => {
     const world = new World()
     let failure: Error | undefined
@@ -67,26 +57,23 @@ test('defaults hide a thrown error from a client, unless clientErrors is explici
     await world.start()
     return /JSON/.test(`${failure.message} ${failure.cause?.message}`)
   }
-  t.false(await isShown({ defaults }))
-  t.true(await isShown({}))
-  t.true(await isShown({ defaults, clientErrors: 'all' }))
+  t.false(await isShown({}))
+  t.true(await isShown({ clientErrors: 'all' }))
 })
 
-test('a bug blocks a run with defaults, and otherwise the warning advises blockOnErrors', async (t) => {
-  const deploy = async (options, own) => {
-    const { system, runtime, warnings } = await started(options)
+test('a bug blocks a run', async (t) => {
+  const deploy = async () => {
+    const { system, runtime, warnings } = await started()
     const orders = workflows(
       system,
-      workflow(protocol('order'), async (_, order) => order.address.street, own),
+      workflow(protocol('order'), async (_, order) => order.address.street),
       { shards: 1 },
     )
     await within(runtime, orders.start('1', {}))
     await runtime.advance(100)
     return `${(await within(runtime, orders.get('1').status())).status} ${warnings}`
   }
-  t.regex(await deploy({ defaults }), /^blocked/)
-  t.regex(await deploy({}), /^failed .*blockOnErrors: true/)
-  t.regex(await deploy({ defaults }, { blockOnErrors: false }), /^failed/)
+  t.regex(await deploy(), /^blocked/)
 })
 
 function clusterOf(optionsOf) {
@@ -105,8 +92,8 @@ function clusterOf(optionsOf) {
   return { world, warnings, up }
 }
 
-test('with defaults, a cluster starts only with a majority of its seeds', async (t) => {
-  const { world, up } = clusterOf(() => ({ defaults }))
+test('a cluster starts only with a majority of its seeds', async (t) => {
+  const { world, up } = clusterOf(() => ({}))
   await world.during(world.boot('a'))
   await world.advance(20_000)
   t.is(up('a'), 0)
@@ -115,9 +102,9 @@ test('with defaults, a cluster starts only with a majority of its seeds', async 
 })
 
 for (const minMembers of [1, 3])
-  test(`a rolling update replaces minMembers ${minMembers} by defaults, and back, in one cluster`, async (t) => {
+  test(`a rolling update replaces minMembers ${minMembers} by the default, and back, in one cluster`, async (t) => {
     const { world, warnings, up } = clusterOf(({ version }) =>
-      version === 'new' ? { defaults } : { membership: { minMembers } },
+      version === 'new' ? {} : { membership: { minMembers } },
     )
     const whole = () => world.until('three members', () => [...'abc'].every((name) => up(name) === 3))
     await world.start()
@@ -131,8 +118,8 @@ for (const minMembers of [1, 3])
     t.notRegex(warnings.join(), /refused \(membership/)
   })
 
-test('production with defaults refuses each kind of type in memory, until memory is chosen', async (t) => {
-  const { system } = await started({ defaults }, true)
+test('production refuses each kind of type in memory, until memory is chosen', async (t) => {
+  const { system } = await started({}, true)
   const joins = [
     (options) => keyspace(system, 'seats', options),
     (options) => entities(system, cart, options),
@@ -149,8 +136,7 @@ test('production with defaults refuses each kind of type in memory, until memory
     join({ inMemory: true })
   }
   keyspace(system, 'of-others', { holdsCopies: false })
-  keyspace((await started({}, true)).system, 'without-defaults')
-  const chosen = (await started({ defaults }, true)).system
+  const chosen = (await started({}, true)).system
   store(chosen, { inMemory: true })
   keyspace(chosen, 'seats')
 })
