@@ -24,7 +24,7 @@ async function start(program) {
   const apps = {}
   for (const name of NAMES)
     world.add(name, async (node) => {
-      const options = { defaults: '0.4', seeds: node.others, membership: { minMembers: 2 }, log: false }
+      const options = { seeds: node.others, membership: { minMembers: 2 }, log: false }
       const system = await node.createSystem(options)
       store(system, { disk: node.disk })
       apps[name] = program(system, node.version === '2', node)

@@ -19,7 +19,7 @@ const choices = /* @__PURE__ */ extension('disk-choices', () => ({
  * The options of a type take precedence over those of the store.
  *
  * @returns null for memory
- * @throws {InvalidOptionError} if the system's defaults refuse memory that was not chosen
+ * @throws {InvalidOptionError} in production, for memory that was not chosen
  */
 export function chooseDisk(
   system: ActorSystem,
@@ -36,8 +36,7 @@ export function chooseDisk(
   const node = system.extension(choices)
   if (disk !== null) node.onDisk ??= name
   else if ((options.inMemory ?? store?.inMemory) !== true) {
-    const { defaults, runtime } = internalsOf(system)
-    if (runtime.isProduction === true && defaults.memoryInProduction === 'refused') {
+    if (internalsOf(system).runtime.isProduction === true) {
       const expected = `set in production, because "${name}" would lose its data at a restart (${WAY_OUT})`
       throw new InvalidOptionError('store', 'disk', expected, undefined)
     }

@@ -1,4 +1,4 @@
-import type { ActorSystem, DefaultsRelease, Disk, LogSink, Runtime } from '@troupe/core'
+import type { ActorSystem, Disk, LogSink, Runtime } from '@troupe/core'
 import { readinessOf, statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import type { HostHealth } from '../embedded/host/protocol.ts'
@@ -10,7 +10,6 @@ export interface Program {
   /** Default: one called `rows`, with one shard. */
   readonly keyspaces?: Readonly<Record<string, KeyspaceOptions>>
   readonly copies?: number
-  readonly defaults?: DefaultsRelease
   /** The zones of the nodes, by name. */
   readonly zones?: Readonly<Record<string, string>>
   /** The name of the system. Default: that of the machine. */
@@ -62,7 +61,6 @@ export class StoreCluster {
         const {
           keyspaces = { rows: {} },
           copies = 3,
-          defaults,
           minMembers = 2,
           seeds,
           zones,
@@ -78,8 +76,7 @@ export class StoreCluster {
         const membership = { minMembers, foundAfterMs: 100 }
         const memory = this.#programs.get(name)!.memory?.(name)
         const runtime = { ...node.runtime, ...(memory !== undefined && { memory }) }
-        const options = { name: systemName, seeds: dialled, membership, log, runtime }
-        const system = await node.createSystem({ ...options, ...(defaults !== undefined && { defaults }) })
+        const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log, runtime })
         this.#disks.set(name, node.disk)
         const open = (): void => {
           for (const [one, options] of Object.entries(keyspaces))

@@ -287,21 +287,20 @@ slowTest('the key of a client stays used for keepIdsMs after its job is deleted 
   t.is(await countNew(), 150)
 })
 
-for (const defaults of ['0.3', undefined])
-  slowTest(`purge ${defaults ? 'deletes' : 'without defaults keeps'} the replacement of an active job`, async (t) => {
-    const { runtime, jobs, done, sleep } = await start({ keepMs: 60_000 }, { defaults })
-    const started = []
-    jobs.work((payload) => started.push(payload) && sleep(1_000).then(() => payload), { concurrency: 2 })
-    const put = (id, payload) => jobs.add(payload, { id, replace: true })
-    for (const payload of ['first', 'second']) {
-      await done(Promise.all([put('a', payload), put('b', payload)]))
-      await runtime.advance(100)
-    }
-    const [purged] = await done(Promise.all([jobs.purge(), put('b', 'after the call')]))
-    await runtime.advance(3_000)
+slowTest('purge deletes the replacement of an active job', async (t) => {
+  const { runtime, jobs, done, sleep } = await start({ keepMs: 60_000 })
+  const started = []
+  jobs.work((payload) => started.push(payload) && sleep(1_000).then(() => payload), { concurrency: 2 })
+  const put = (id, payload) => jobs.add(payload, { id, replace: true })
+  for (const payload of ['first', 'second']) {
+    await done(Promise.all([put('a', payload), put('b', payload)]))
+    await runtime.advance(100)
+  }
+  const [purged] = await done(Promise.all([jobs.purge(), put('b', 'after the call')]))
+  await runtime.advance(3_000)
 
-    t.is(purged.changed, defaults ? 1 : 0)
-    t.is(started.includes('second'), !defaults)
-    t.true(started.includes('after the call'))
-    t.is(await done(jobs.result({ id: 'a' })), defaults ? 'first' : 'second')
-  })
+  t.is(purged.changed, 1)
+  t.false(started.includes('second'))
+  t.true(started.includes('after the call'))
+  t.is(await done(jobs.result({ id: 'a' })), 'first')
+})

@@ -502,10 +502,9 @@ export class Queue<T> {
   /** @param size the maximum number of jobs in each */
   async *#removals(size: number, spared: ReadonlySet<string>): AsyncGenerator<BulkAction> {
     const timeoutMs = this.#timeoutMs
-    const orReplacement = internalsOf(this.#local.system).defaults.purgesReplacements
     function* removalsOf(lane: Lane, jobs: readonly JobName[]): Generator<BulkAction> {
       for (let start = 0; start < jobs.length; start += size) {
-        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group, orReplacement }))
+        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group, orReplacement: true }))
         const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
         yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
       }
@@ -516,7 +515,7 @@ export class Queue<T> {
       for await (const { jobs, replaced = [] } of lane.pages({})) {
         const others = jobs.filter((job) => isBacklog(job) && !holdsGroup(job))
         last.push(...jobs.filter(holdsGroup))
-        yield* removalsOf(lane, orReplacement ? [...replaced, ...others] : others)
+        yield* removalsOf(lane, [...replaced, ...others])
       }
       yield* removalsOf(lane, last)
     }

@@ -3,6 +3,7 @@ import { type Entities, entities, entity } from '@troupe/data'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import type { ExecutionContext } from 'ava'
 import {
+  FinalError,
   type RunFilter,
   type RunInfo,
   type WorkflowContext,
@@ -44,16 +45,15 @@ export class Stage {
 
   static async start(
     code: Code,
-    options: WorkflowsOptions & Omit<WorkflowOptions, 'version'> & { readonly defaults?: '0.3' } = {},
+    options: WorkflowsOptions & Omit<WorkflowOptions, 'version'> = {},
     child?: Code,
   ): Promise<Stage> {
     const stage = new Stage()
-    const { blockOnBugs = false, blockOnErrors = false, attributes, defaults, ...others } = options
+    const { attributes, ...others } = options
     stage.options = others
     stage.#code = code
     stage.world.add('a', async (node: SimulatedNode) => {
       const system = await node.createSystem({
-        ...(defaults !== undefined && { defaults }),
         membership: { minMembers: 1, foundAfterMs: 10 },
         log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
       })
@@ -72,8 +72,6 @@ export class Stage {
         workflow(Flow, stage.#code, {
           version: stage.#version,
           startVersion: stage.#startVersion,
-          blockOnBugs,
-          blockOnErrors,
           attributes,
         }),
         own,
@@ -158,8 +156,13 @@ export class Stage {
 
 export const begun = async (code: Code, child?: Code): Promise<Stage> => (await Stage.start(code, {}, child)).begin()
 export const never = (): Promise<never> => new Promise(() => {})
+/** Throws an error that blocks a run. */
 export const fail = (message: string): never => {
   throw Object.assign(new Error(message), { code: 'MINE' })
+}
+/** Throws an error that fails a step or a run. */
+export const reject = (message: string): never => {
+  throw new FinalError(message)
 }
 
 /** Steps that record their calls. */

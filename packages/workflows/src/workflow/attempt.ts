@@ -41,7 +41,6 @@ export interface StepHost {
   readonly key: string
   /** Names the run in the log. */
   readonly label: string
-  readonly blockOnErrors: boolean
   readonly trace: string | undefined
   readonly random: () => Random
   readonly publish: (value: unknown, job: JobContext) => Promise<void>
@@ -100,10 +99,9 @@ function failureOf(
   const { attempts = ATTEMPTS, backoff, retryIf } = options
   const isLast = kind === 'step' && failures + 1 >= attempts
   // After the last attempt, `retryIf` still decides between a failure and a block.
-  const asksCode = kind === 'step' && (!isLast || host.blockOnErrors)
   try {
-    const isFinal = kind === 'step' && thrown instanceof FinalError
-    if (isFinal || (asksCode && !(retryIf?.(errorOf(thrown)) ?? true))) return { error, retryMs: null, isFinal: true }
+    const isFinal = kind === 'step' && (thrown instanceof FinalError || !(retryIf?.(errorOf(thrown)) ?? true))
+    if (isFinal) return { error, retryMs: null, isFinal: true }
   } catch (mistake) {
     host.system.log.error(
       `${host.label}: retryIf of step "${name}" threw an error, so the step is not retried`,

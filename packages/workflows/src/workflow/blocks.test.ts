@@ -3,11 +3,10 @@ import test from 'ava'
 import { FinalError } from '../index.ts'
 import { Child, DAY, fail, ONCE, recorder, Stage } from '../testing/stage.ts'
 
-const SAFE = { blockOnErrors: true }
 const FAST = { backoff: { minMs: 10, maxMs: 10 } }
 
 /** Charges, and then runs `rest`. */
-async function checkout(rest, options = SAFE, child = undefined) {
+async function checkout(rest, options = {}, child = undefined) {
   const { calls, step } = recorder()
   const codeOf = (next) => async (ctx) => {
     await step(ctx, 'charge')
@@ -79,23 +78,17 @@ const OUTCOMES = {
 }
 for (const [title, [rest, status]] of Object.entries(OUTCOMES))
   test(`${title} leaves the run ${status} (W7)`, async (t) => {
-    const { stage, calls } = await checkout(rest, SAFE, (ctx, input) =>
+    const { stage, calls } = await checkout(rest, {}, (ctx, input) =>
       input === 'throws' ? fail('oops') : ctx.step('hand over', () => fail('down'), ONCE),
     )
     t.like(await stage.status(), { status })
     t.deepEqual(calls, status === 'failed' ? ['charge', 'undo charge'] : ['charge'])
   })
 
-test('without blockOnErrors, a step without attempts undoes its run, and the warning names the option', async (t) => {
-  const { stage, calls } = await checkout((ctx) => ctx.step('ship', () => fail('down'), ONCE), { blockOnBugs: true })
-  t.deepEqual(calls, ['charge', 'undo charge'])
-  t.regex(stage.log.join('\n'), /pass \{ blockOnErrors: true \}/)
-})
-
 test('a deadline undoes a blocked run, also after a restart, and a retry gets a new one', async (t) => {
   let isDown = true
   const ship = (ctx) => ctx.step('ship', () => (isDown ? fail('down') : 'parcel'), ONCE)
-  const { stage, calls, deploy } = await checkout(ship, { ...SAFE, deadlineMs: 120_000 })
+  const { stage, calls, deploy } = await checkout(ship, { deadlineMs: 120_000 })
   await deploy(ship)
   await stage.world.advance(120_000)
   t.regex((await stage.error(t)).message, /deadline of 120000 ms/)
@@ -145,7 +138,7 @@ test('an attempt that a retry has started early does not count, and keeps the ti
 
 test('terminating a child blocks its parent, which a retry from that call continues (W7)', async (t) => {
   const child = (ctx) => ctx.waitFor('go', { timeoutMs: 5_000 })
-  const { stage, calls } = await checkout((ctx) => ctx.child('ship', Child, null), SAFE, child)
+  const { stage, calls } = await checkout((ctx) => ctx.child('ship', Child, null), {}, child)
   await stage.during(stage.children.each({}, (run) => run.terminate()))
   t.regex((await stage.error(t)).message, /terminated; retry the run from "ship"/)
   await stage.during(stage.run.retry({ from: 'ship' }))

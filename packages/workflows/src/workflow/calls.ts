@@ -1,5 +1,5 @@
 import { hash32, InvalidOptionError, protocol } from '@troupe/core'
-import { type Attempt, warnLimited } from '@troupe/core/internal'
+import type { Attempt } from '@troupe/core/internal'
 import type { EntityContext, EntityRef } from '@troupe/data'
 import { hasThrown } from './attempt.ts'
 import { thrownError, WorkflowError } from './errors.ts'
@@ -54,10 +54,6 @@ export class Calls {
     return this.loaded!
   }
 
-  get blockOnErrors(): boolean {
-    return this.#host.settings.blockOnErrors || this.#state.parent?.blockOnErrors === true
-  }
-
   async load(): Promise<History> {
     if (this.loaded !== null) return this.loaded
     const state = this.#state
@@ -78,12 +74,12 @@ export class Calls {
 
   /** Whether a step has used up its attempts, and waits for a fix or an operator. */
   isExhausted({ phase, error }: Entry): boolean {
-    return phase === 'parked' && error?.reason === 'blocked' && this.blockOnErrors
+    return phase === 'parked' && error?.reason === 'blocked'
   }
 
   /** Whether such a step is attempted again by itself, because an outage may be the cause. */
   mayRecover(entry: Entry): boolean {
-    return this.isExhausted(entry) && this.#host.defaults.blockedRuns === 'resume' && hasThrown(entry)
+    return this.isExhausted(entry) && hasThrown(entry)
   }
 
   /** Whether a step or a child is running, or is about to. */
@@ -219,12 +215,9 @@ export class Calls {
       options.undo === undefined ? (['timeoutMs', 'attempts', 'backoff', 'retryIf'] as const) : (['retryIf'] as const)
     const name = unused.find((one) => options[one] !== undefined)
     if (name === undefined) return
-    const { system, settings, defaults } = this.#host
     const expected =
       'left out, because it does not affect the child (give it to its steps, or "deadlineMs" to its workflow)'
-    const error = new InvalidOptionError('ctx.child', name, expected, options[name])
-    if (defaults.unusedChildOptions === 'refused') throw error
-    warnLimited(system, `workflow ${settings.id}: ${error.message}`, undefined, `child options ${settings.id}`)
+    throw new InvalidOptionError('ctx.child', name, expected, options[name])
   }
 
   #asParentOf(id: string): RunState['parent'] {
@@ -234,7 +227,7 @@ export class Calls {
     return {
       ref: this.#runOf(this.#host.settings.id, this.#ctx.key),
       id,
-      ...(this.blockOnErrors && { blockOnErrors: true }),
+      blockOnErrors: true,
       ...(parent !== null && { ancestors: ancestorsOf(this.#state) }),
       ...(isLimited && { isLimited }),
       ...(hasDeadline && { hasDeadline }),
@@ -298,7 +291,7 @@ export class Calls {
     const status = entry.phase === 'stopping' ? 'cancelled' : 'failed'
     const saved = thrownError(failure, `child "${entry.name}" failed: `, entry.name)
     // `terminate` undoes nothing, so its error is not final.
-    this.end(entry, status, { error: isTerminated && this.blockOnErrors ? { ...saved, reason: 'blocked' } : saved })
+    this.end(entry, status, { error: isTerminated ? { ...saved, reason: 'blocked' } : saved })
   }
 
   end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {

@@ -4,7 +4,7 @@ import test from 'ava'
 import { FinalError, workflow, workflows } from '../index.ts'
 import { Child, Flow, fail, ONCE, Stage } from '../testing/stage.ts'
 
-const LIMITED = { defaults: '0.3', blockOnErrors: true, runConcurrency: 1 }
+const LIMITED = { runConcurrency: 1 }
 const parent = (ctx, input) => ctx.child('part', Child, input)
 
 /** The run "r" has a descendant that an outage blocks, and "s" waits for a signal. */
@@ -45,11 +45,6 @@ test('a parent can be cancelled and retried while its child waits for its slot',
   await stage.world.advance(14_000)
   service.isDown = false
   t.is(await stage.result(), 1)
-})
-
-test('without defaults, the parent of a blocked child keeps its slot', async (t) => {
-  const { stage } = await outage([Child], { ...LIMITED, defaults: undefined })
-  t.like(await stage.status('s'), { waitsFor: 'slot' })
 })
 
 test('a parent keeps its slot until its other children have ended (W9)', async (t) => {

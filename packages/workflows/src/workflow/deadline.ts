@@ -43,7 +43,7 @@ export class Deadline {
   }
 
   get #pausesInLine(): boolean {
-    return !this.#host.defaults.deadlineIncludesLine && this.#host.isClusterUpdated
+    return this.#host.isClusterUpdated
   }
 
   start(): void {

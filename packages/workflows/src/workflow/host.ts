@@ -20,8 +20,6 @@ export interface HostSettings extends Pick<Program, 'version' | 'code'> {
   /** The id of the protocol. */
   readonly id: string
   readonly startVersion: number
-  readonly blockOnBugs: boolean
-  readonly blockOnErrors: boolean
   readonly attributes: Readonly<Record<string, (input: never) => unknown>>
   readonly keepMs: number
   readonly concurrency: number
@@ -67,10 +65,6 @@ export class RunHost {
     this.codeSinceMs = system.clock.wall()
     this.#freeSlots = settings.concurrency
     system.extension(local).hosts.set(settings.id, this)
-  }
-
-  get defaults(): ReturnType<typeof internalsOf>['defaults'] {
-    return internalsOf(this.system).defaults
   }
 
   /** Whether no node of 0.2.0 can get a run or a semaphore of this workflow. */

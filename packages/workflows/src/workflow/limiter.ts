@@ -74,9 +74,9 @@ export class RunLimiter {
   /** Frees the slot among all runs, so that blocked runs cannot stop the others. */
   yieldSlot(): void {
     const { slots, waitsFor, hasYielded, parent } = this.#state
-    const { defaults, runs, isClusterUpdated } = this.#host
+    const { runs, isClusterUpdated } = this.#host
     const key = semaphoreOf(null)
-    if (defaults.blockedRuns === 'wait' || !isClusterUpdated || waitsFor !== undefined || hasYielded) return
+    if (!isClusterUpdated || waitsFor !== undefined || hasYielded) return
     if (parent?.isLimited) {
       Object.assign(this.#state, { hasYielded: true, needsParent: true })
       this.#tellParent('blocked')

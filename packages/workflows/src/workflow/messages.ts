@@ -125,7 +125,7 @@ interface Parent {
   readonly ref: EntityRef<RunMessages>
   /** The id of the child. */
   readonly id: string
-  /** The child inherits it, because its failure would undo the parent. */
+  /** Makes a node of 0.5.0 block the child after an error, whatever its options are. A failed child would undo the parent. */
   readonly blockOnErrors?: true
   /** The workflows of the runs above the parent. */
   readonly ancestors?: readonly string[]

@@ -24,7 +24,7 @@ test('a throw at a place that the run has passed blocks it, and a rollback conti
   t.deepEqual(calls, ['charge', 'ship'])
 })
 
-test('with blockOnBugs, only bugs block a run, and a cancel undoes it (W7)', async (t) => {
+test('a bug blocks a run, a final error fails it, and a cancel undoes it (W7)', async (t) => {
   const bugs = [
     async () => undefined.field,
     async () => JSON.parse('{'),
@@ -33,13 +33,13 @@ test('with blockOnBugs, only bugs block a run, and a cancel undoes it (W7)', asy
     (ctx) => ctx.sleep('s', Number.NaN),
     async () => () => {},
   ]
-  const intended = [async () => fail('no'), (ctx) => ctx.step('s', () => undefined.field, ONCE)]
+  const intended = [async () => reject('no'), (ctx) => ctx.step('s', () => reject('no'))]
   const undone = []
   const code = async (ctx, i) => {
     await ctx.step('a', () => {}, { undo: () => undone.push(i) })
     return [...bugs, ...intended][i](ctx)
   }
-  const stage = await Stage.start(code, { blockOnBugs: true })
+  const stage = await Stage.start(code)
   const reasons = []
   for (let i = 0; i < 8; i++) reasons.push(await stage.during(stage.runs.run(`${i}`, i).catch(({ reason }) => reason)))
   t.deepEqual(reasons, [...bugs.map(() => 'blocked'), 'failed', 'failed'])
@@ -51,18 +51,11 @@ test('with blockOnBugs, only bugs block a run, and a cancel undoes it (W7)', asy
   t.is(undone.length, 8)
 })
 
-test('without blockOnErrors, a bug undoes the run, and a warning names the option', async (t) => {
-  const stage = await begun(async () => undefined.field)
-
-  t.is(await status(stage), 'failed')
-  t.regex(stage.log.join(), /pass \{ blockOnErrors: true \}/)
-})
-
 slowTest('retry repeats a step whose result has exceeded a limit, under its id (W7)', async (t) => {
   const ids = []
   const work = ({ id }) => new Uint8Array(ids.push(id) === 1 ? 16_000_000 : 1)
   const code = async (ctx) => (await ctx.step('s', work, { undo: () => t.fail() })).length
-  const stage = await (await Stage.start(code, { blockOnBugs: true })).begin()
+  const stage = await (await Stage.start(code)).begin()
   t.is(await status(stage), 'blocked')
   await stage.during(stage.run.retry())
 
@@ -93,7 +86,7 @@ for (const hasWait of [false, true])
 slowTest('many blocked runs are checked at a fixed rate, and all continue soon after a fix (W7)', async (t) => {
   let replays = 0
   const broken = async () => replays++ + undefined.field
-  const stage = await Stage.start(broken, { blockOnBugs: true, idleMs: 50 })
+  const stage = await Stage.start(broken, { idleMs: 50 })
   await stage.during(Promise.all(Array.from({ length: 300 }, (_, i) => stage.runs.start(`${i}`))))
   replays = 0
   await stage.world.advance(10_000)
@@ -380,7 +373,7 @@ for (const gapMs of [0, 300, 1_000])
 
 test('a wait for several signals times out, and an invalid list is a bug', async (t) => {
   const lists = [['yes', 'no'], [], ['yes', 1], Array.from({ length: 17 }, (_, i) => `signal ${i}`)]
-  const stage = await Stage.start((ctx, i) => ctx.waitFor(lists[i], { timeoutMs: 50 }), { blockOnBugs: true })
+  const stage = await Stage.start((ctx, i) => ctx.waitFor(lists[i], { timeoutMs: 50 }))
   const [timedOut, ...errors] = await stage.during(
     Promise.all(lists.map((_, i) => stage.runs.run(`${i}`, i).catch(({ message }) => message))),
   )

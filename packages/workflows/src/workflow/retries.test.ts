@@ -62,7 +62,7 @@ test('retry from a step continues a run that a wrong result has blocked', async 
     await step(ctx, 'charge')
     return (await ctx.step('look up', () => address)).zip
   }
-  const stage = await (await Stage.start(code, { blockOnErrors: true })).begin()
+  const stage = await (await Stage.start(code)).begin()
   address = { zip: '04109' }
   await stage.during(stage.run.retry({ from: 'look up' }))
   t.is(await stage.result(), '04109')

@@ -206,7 +206,7 @@ async function withCanary() {
   const runs = {}
   for (const name of ['canary', 'a', 'b', 'c'])
     world.add(name, async (node) => {
-      const options = { defaults: '0.4', seeds: node.others, membership: { minMembers: 2 }, log: false }
+      const options = { seeds: node.others, membership: { minMembers: 2 }, log: false }
       const system = await node.createSystem(options)
       store(system, { disk: node.disk })
       const code = async (ctx) => node.version === '2' && ctx.waitFor('go', { added: true })

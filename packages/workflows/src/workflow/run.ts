@@ -1,12 +1,11 @@
 import type { Deferred, Handlers } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
-import { ATTEMPTS } from './attempt.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
 import { discardRun } from './dead-runs.ts'
 import { Deadline } from './deadline.ts'
-import { failedCallOf, type RunError, runError } from './errors.ts'
+import { type RunError, runError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
 import { RunLimiter } from './limiter.ts'
@@ -82,7 +81,7 @@ export class Run {
       }),
       $signal: ({ name, payload, id }) => this.signals.save(name, payload, id),
       $cancel: finishing(async (reason) => {
-        const hadNext = this.host.defaults.guardsReplacements && starts.dropNext()
+        const hadNext = starts.dropNext()
         return (await this.#cancel(reason)) || hadNext
       }),
       $terminate: finishing(async (reason) => {
@@ -357,7 +356,7 @@ export class Run {
       if (undo !== null) return this.#advanceUndo(undo, replay)
       if (history.open.size + replay.fresh.size === 0) replay.failAsStray()
       const { outcome } = replay
-      if (outcome !== null && 'error' in outcome && this.#blocks(outcome.fault))
+      if (outcome !== null && 'error' in outcome && outcome.fault !== 'final')
         return functionError(outcome.error, outcome.fault)
       for (const value of replay.published.splice(0)) this.publish(value)
       if (outcome === null) state.passed = history.lastOrder
@@ -387,13 +386,6 @@ export class Run {
       return history.open.size === 0 ? this.#finishUndone() : null
     }
     return versionError(version, this.host.settings.version)
-  }
-
-  #blocks(fault: Fault): boolean {
-    const { blockOnErrors } = this.calls
-    if (fault === 'undeclared') return blockOnErrors
-    if (fault === 'bug') return blockOnErrors || this.host.settings.blockOnBugs
-    return fault !== 'final'
   }
 
   /** Starts a turn, because the function has ended outside of one. */
@@ -428,24 +420,11 @@ export class Run {
 
   #fail(error: RunError, replay: Replay): Promise<RunError | null> {
     const { system, settings } = this.host
-    const isAccident = this.#isAccident(error, replay)
-    const wayOut = isAccident
-      ? '; pass { blockOnErrors: true } to workflow(...), so that such an error undoes nothing'
-      : ''
     this.state.error = error
     // The error of a step has already been logged by its attempt.
-    if (error.step === null || isAccident)
-      warnLimited(system, `${this.label} failed: ${error.message}${wayOut}`, replay.thrown, settings.id + wayOut)
+    if (error.step === null) warnLimited(system, `${this.label} failed: ${error.message}`, replay.thrown, settings.id)
     // Check the history again: the undo may need calls that a rollback has removed.
     return this.#advance()
-  }
-
-  /** Whether `blockOnErrors` would have blocked the run; false if the code has failed it on purpose. */
-  #isAccident(error: RunError, replay: Replay): boolean {
-    if (faultOf(replay) === 'bug') return true
-    const step = this.calls.history.calls.get(failedCallOf(error)!)
-    if (step?.kind !== 'step' || step.error?.cause?.code === 'FINAL' || this.calls.blockOnErrors) return false
-    return step.failures >= (replay.calls.get(step.name)?.options.attempts ?? ATTEMPTS)
   }
 
   async #advanceUndo(undo: Undo, replay: Replay): Promise<RunError | null> {

@@ -72,9 +72,7 @@ export class Starts {
     const history = await this.#run.calls.load()
     history.restart(start.input, ctx.clock.wall(), new Set())
     await clearOutput(ctx.rows('output'))
-    if (this.#run.host.defaults.guardsReplacements)
-      await this.#run.signals.keepIds([...history.entries.values()].filter(({ kind }) => kind === 'signal'))
-    else ctx.rows('signals').delete('taken')
+    await this.#run.signals.keepIds([...history.entries.values()].filter(({ kind }) => kind === 'signal'))
     ctx.rows('next').delete('input')
     ctx.cancel('$expire')
     const { lastNumber } = history

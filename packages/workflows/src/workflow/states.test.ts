@@ -4,7 +4,6 @@ import test from 'ava'
 import { FinalError } from '../index.ts'
 import { Child, fail, ONCE, Stage } from '../testing/stage.ts'
 
-const NEW = { defaults: '0.3', blockOnErrors: true }
 const holding = (begins) => async (ctx, input) => {
   await ctx.step('begin', () => void begins.push(input))
   return ctx.waitFor('go')
@@ -43,7 +42,7 @@ test('each reaches the holder of a slot while its actions await the results of w
 })
 
 test('a repeated signal does not reach a replacement, and a repeated start keeps its signal (W10)', async (t) => {
-  const stage = await Stage.start((ctx) => ctx.waitFor('go', { timeoutMs: 100 }), NEW)
+  const stage = await Stage.start((ctx) => ctx.waitFor('go', { timeoutMs: 100 }))
   const start = (input) => stage.during(stage.runs.start('r', input, { debounceMs: 1_000 }))
   const signal = (id) => stage.during(stage.run.signal('go', id, { id }))
   for (const input of [5, 900]) {
@@ -62,7 +61,7 @@ test('a blocking step is attempted at growing intervals, unless its result canno
   const send = () => ++attempts.send && fail('down')
   const save = () => ++attempts.save && (() => {})
   const code = (ctx) => Promise.all([ctx.step('save', save), ctx.step('send', send, ONCE)])
-  const stage = await (await Stage.start(code, { ...NEW, runConcurrency: 1 })).begin()
+  const stage = await (await Stage.start(code, { runConcurrency: 1 })).begin()
   await stage.world.advance(100_000)
   t.deepEqual(attempts, { send: 4, save: 1 })
 })
@@ -71,7 +70,6 @@ test('a run that a bug has blocked frees its slot, and waits for one after the f
   const begins = []
   const code = holding(begins)
   const stage = await Stage.start((ctx, id) => (id === 'r' ? fail('bug') : code(ctx, id)), {
-    ...NEW,
     runConcurrency: 1,
   })
   for (const id of 'rs') await stage.during(stage.runs.start(id, id))
@@ -83,13 +81,6 @@ test('a run that a bug has blocked frees its slot, and waits for one after the f
   await stage.during(stage.runs.get('s').signal('go'))
   await stage.world.advance(500)
   t.deepEqual(begins, ['s', 'r'])
-})
-
-test('without defaults, a blocked run keeps its slot, and a deadline ends a run in line', async (t) => {
-  const stage = await (await Stage.start(() => fail('bug'), { blockOnErrors: true, runConcurrency: 1 })).begin()
-  await stage.during(stage.runs.start('s', null, { deadlineMs: 2_000 }))
-  await stage.world.advance(3_000)
-  t.like(await stage.status('s'), { status: 'cancelled' })
 })
 
 test('a lowered deadline spares open runs', async (t) => {
@@ -129,7 +120,7 @@ test('one retry repeats all failures in nested errors, and no handled one (W8)',
 
 test('a child refuses the options that would have no effect', async (t) => {
   const code = (ctx, options) => ctx.child('part', Child, null, options)
-  const stage = await Stage.start(code, NEW, async () => 1)
+  const stage = await Stage.start(code, {}, async () => 1)
   const all = { group: 'g', delayMs: 1, at: 1, replace: true, debounceMs: 1, deadlineMs: 1, timeoutMs: 1, attempts: 1 }
   for (const [name, value] of Object.entries(all))
     await t.throwsAsync(stage.during(stage.runs.run(name, { [name]: value })), {
@@ -142,7 +133,7 @@ test('a child refuses the options that would have no effect', async (t) => {
 })
 
 test('ctx.now stays the same in each replay of a run that was blocked before its first call', async (t) => {
-  const stage = await (await Stage.start(() => fail('bug'), { ...NEW, runConcurrency: 1 })).begin()
+  const stage = await (await Stage.start(() => fail('bug'), { runConcurrency: 1 })).begin()
   await stage.deploy(async (ctx) => {
     const nowMs = ctx.now()
     const savedMs = await ctx.step('save', () => nowMs)
@@ -163,7 +154,7 @@ for (const waitMs of [5_000, 30_000])
       await ctx.step('send', () => isDown && ctx.key === 'r' && fail('down'), ONCE)
       await ctx.waitFor('go')
     }
-    const stage = await Stage.start(code, { ...NEW, runConcurrency: 1 })
+    const stage = await Stage.start(code, { runConcurrency: 1 })
     await stage.during(stage.runs.start('r', null, { deadlineMs: 20_000 }))
     await stage.during(stage.runs.start('s', null))
     await stage.world.advance(500)

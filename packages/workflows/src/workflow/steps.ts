@@ -37,7 +37,6 @@ export class Steps {
       workflow: this.#host.settings.id,
       key: this.#ctx.key,
       label: this.#run.label,
-      blockOnErrors: this.#calls.blockOnErrors,
       trace: this.#run.state.trace,
       random: () => this.#ctx.random,
       publish: (value, job) => {
@@ -165,7 +164,7 @@ export class Steps {
       return void this.#ctx.alarm('$attempt', { at: dueMs, id: String(number) }, number)
     }
     const changes = { failures: entry.failures + 1, error: attempted.error }
-    const blocks = calls.blockOnErrors && attempted.isFinal !== true && entry.phase !== 'stopping'
+    const blocks = attempted.isFinal !== true && entry.phase !== 'stopping'
     if (attempted.retryMs === null && blocks)
       return void calls.history.update(entry, { ...changes, error: stepError(attempted), phase: 'parked' })
     if (attempted.retryMs === null) return void calls.end(entry, 'failed', changes)

@@ -101,7 +101,7 @@ export type StepContext = Omissible<StepFields, 'publish'>
 type FakedWork<T> = { work(step: StepContext): T }['work']
 
 export interface StepOptions<T> extends CallOptions {
-  /** The step blocks its run, or fails without `blockOnErrors`, after this many failed attempts. It may be `Infinity`. Default 5. */
+  /** The step blocks its run after this many failed attempts. It may be `Infinity`. Default 5. */
   readonly attempts?: number
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour), with up to 20 % of jitter. */
   readonly backoff?: Backoff
@@ -125,9 +125,6 @@ export interface Workflow<P extends WorkflowShape> {
   readonly id: string
   readonly version: number
   readonly startVersion?: number
-  /** @deprecated Use `blockOnErrors`. */
-  readonly blockOnBugs?: boolean
-  readonly blockOnErrors?: boolean
   readonly attributes?: WorkflowOptions<never>['attributes']
   readonly code: (context: WorkflowContext<P>, input: Input<P>) => Promise<Result<P>>
 }
@@ -140,18 +137,6 @@ export interface WorkflowOptions<I = unknown> {
    * and remove the option in the next release. Each of the two releases can then be rolled back.
    */
   readonly startVersion?: number
-  /**
-   * Undoes a run only on purpose: after a cancel, a deadline, or an error that the code declares as final. Any other error blocks the
-   * run until a fix or an operator continues it. Default: true on a system with `defaults`, and otherwise false.
-   */
-  readonly blockOnErrors?: boolean
-  /**
-   * A part of `blockOnErrors`: blocks a run only after a `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError` of the function
-   * itself, an invalid call of `ctx`, or an exceeded limit. Default false.
-   *
-   * @deprecated A bug inside a step still undoes the run. Set `defaults: '0.3'` on the system, or use `blockOnErrors`.
-   */
-  readonly blockOnBugs?: boolean
   /**
    * At most 8 values to find runs by, which are computed from the input at the start: `{ customer: (order) => order.customer }`. Each is
    * saved as a string of at most 200 characters.
@@ -177,18 +162,14 @@ export function workflow<P extends WorkflowShape>(
   const checks = {
     version: is.integer(1),
     startVersion: is.integer(1, options?.version ?? 1),
-    blockOnErrors: is.boolean,
-    blockOnBugs: is.boolean,
     attributes: areAttributes,
   }
   checkOptions('workflow', options, checks)
-  const { version = 1, startVersion, blockOnBugs = false, blockOnErrors, attributes } = options ?? {}
+  const { version = 1, startVersion, attributes } = options ?? {}
   return {
     id: protocol.id,
     version,
     ...(startVersion !== undefined && { startVersion }),
-    blockOnBugs,
-    ...(blockOnErrors !== undefined && { blockOnErrors }),
     ...(attributes !== undefined && { attributes }),
     code,
   }

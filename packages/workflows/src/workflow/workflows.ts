@@ -93,7 +93,7 @@ export interface StartOptions extends AskOptions {
   readonly debounceMs?: number | undefined
   /** With `debounceMs`: the run begins at the latest this long after the first of the starts that it replaces. Default: no limit. */
   readonly maxWaitMs?: number | undefined
-  /** The run is cancelled if it has not ended this long after its delay. With `defaults`, waits for a slot do not count. Default: that of the workflow. */
+  /** The run is cancelled if it has not ended this long after its delay. Waits for a slot do not count. Default: that of the workflow. */
   readonly deadlineMs?: number | undefined
 }
 
@@ -144,16 +144,8 @@ export function workflows<P extends WorkflowShape>(
     idleMs = IDLE_MS,
     ...storage
   } = options
-  const { id, version, startVersion = version, blockOnBugs = false, attributes = {} } = definition
-  const blockOnErrors = definition.blockOnErrors ?? internalsOf(system).defaults.blockOnErrors
-  const program = {
-    version,
-    startVersion,
-    code: definition.code as Program['code'],
-    blockOnBugs,
-    blockOnErrors,
-    attributes,
-  }
+  const { id, version, startVersion = version, attributes = {} } = definition
+  const program = { version, startVersion, code: definition.code as Program['code'], attributes }
   const settings = { id, ...program, keepMs, concurrency, runConcurrency, groupConcurrency, deadlineMs }
   const { all } = joinOnce(
     system,

@@ -35,8 +35,6 @@ export function handoverMsAfter(elapsedMs: number): number {
 
 /** The other parts of the stopping node. */
 export interface Stopping {
-  /** See `Defaults`. */
-  readonly yieldsToMinority: boolean
   /** See `Replicas.stepDown`. */
   readonly stepDown: (map: ShardMap, staying: readonly string[], isLate: boolean) => boolean
   /** See `Succession.isReplaced`. */
@@ -55,7 +53,7 @@ export interface Stopping {
  * their votes in such a shard, and its remaining replicas are a quorum. Demoted replicas keep their data until the copy is complete.
  *
  * If no copy can give the other nodes a quorum, as in a cluster of two, the votes are given up until their nodes are back.
- * A majority of three replicas could then not start without the last node, so larger groups do this only with `yieldsToMinority`.
+ * The next start then needs the last node, even in a group of three or more.
  *
  * A node announces its stop before it asks the others about theirs. So if two nodes stop together, at least one sees the other.
  */
@@ -145,10 +143,7 @@ export class Shutdown {
       return false
     }
     if (this.#answered === null) return false
-    const survivors = new Survivors(map, [own!, ...peers], this.#answered, {
-      canDemote: this.#canDemote,
-      yieldsToMinority: this.#node.yieldsToMinority,
-    })
+    const survivors = new Survivors(map, [own!, ...peers], this.#answered, this.#canDemote)
     const isLate = this.#clock.now() - this.#startMs >= DEMOTE_MS
     if (!groupsOf(map).some((group) => survivors.needsCopy(group)))
       return this.#yieldVotes(map, survivors, isLate) && this.#node.stepDown(map, survivors.answering, isLate)
@@ -203,12 +198,6 @@ export class Shutdown {
   }
 }
 
-interface VotePolicy {
-  /** See `Replication`. */
-  readonly canDemote: boolean
-  readonly yieldsToMinority: boolean
-}
-
 /** The other nodes, as a stopping node with a disk sees them. */
 class Survivors {
   readonly own: string
@@ -222,12 +211,11 @@ class Survivors {
   readonly #online: readonly string[]
   readonly #successors: ReadonlyMap<string, string>
   readonly #keepsDemotions: boolean
-  /** The nodes that are not expected back. */
-  readonly #retired: readonly string[]
-  readonly #policy: VotePolicy
+  /** See `Replication`. */
+  readonly #canDemote: boolean
 
   /** @param hosts this node first */
-  constructor(map: ShardMap, hosts: readonly HostView[], answered: ReadonlySet<string>, policy: VotePolicy) {
+  constructor(map: ShardMap, hosts: readonly HostView[], answered: ReadonlySet<string>, canDemote: boolean) {
     const idsOf = (some: readonly HostView[]): readonly string[] => some.map(({ node }) => node)
     const connected = hosts.filter(({ isConnected }) => isConnected)
     const peers = hosts.slice(1)
@@ -240,8 +228,7 @@ class Survivors {
     this.#online = idsOf(connected.filter(({ isReachable }) => isReachable))
     this.#successors = successorsOf(map, connected)
     this.#keepsDemotions = connected.every(({ keepsDemotions }) => keepsDemotions === true)
-    this.#retired = [...map.draining, ...(map.relieved ?? [])]
-    this.#policy = policy
+    this.#canDemote = canDemote
   }
 
   answeringFor({ copies }: Group): readonly string[] {
@@ -251,10 +238,7 @@ class Survivors {
   /** Whether a group can leave its votes to fewer replicas until the others are back. */
   canYield(group: Group): boolean {
     const hasQuorum = !hasTooFew(group, undefined, (node) => this.#online.includes(node))
-    const { canDemote, yieldsToMinority } = this.#policy
-    const expected = group.copies.filter(({ node, isJoining }) => !isJoining && !this.#retired.includes(node))
-    const isAllowed = yieldsToMinority || expected.length <= 2
-    return hasQuorum && isAllowed && this.#keepsDemotions && (canDemote || group.number === 0)
+    return hasQuorum && this.#keepsDemotions && (this.#canDemote || group.number === 0)
   }
 
   /** Whether a group would lose its quorum without this node, and a further replica on an heir would help. */

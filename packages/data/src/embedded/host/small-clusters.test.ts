@@ -6,7 +6,6 @@ import { type Keyspace, keyspace, store, synchronous } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const SMALL: Program = { minMembers: 1 }
-const NEWEST: Program = { ...SMALL }
 const SOON = { timeoutMs: 3_000 } as const
 
 async function filled(names: string, program: Program = SMALL): Promise<StoreCluster> {
@@ -60,20 +59,20 @@ test('a stopping node waits for a successor whose program opens the type just th
 })
 
 test('the last of three nodes takes writes after two have stopped together', async (t) => {
-  const cluster = await filled('abc', NEWEST)
+  const cluster = await filled('abc', SMALL)
   await cluster.stop('ab')
   await t.notThrowsAsync(put(cluster, 'c', 'alone'))
 })
 
 slowTest('the last of five nodes has all shards after four have stopped together', async (t) => {
-  const cluster = await filled('abcde', { ...NEWEST, keyspaces: { rows: { shards: 5 } } })
+  const cluster = await filled('abcde', { ...SMALL, keyspaces: { rows: { shards: 5 } } })
   await cluster.stop('abcd')
   t.is(await cluster.count('e'), 10)
 })
 
 for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
   slowTest(`nodes that have stopped one after the other keep one history if they start as ${order}`, async (t) => {
-    const cluster = await filled('abc', NEWEST)
+    const cluster = await filled('abc', SMALL)
     for (const name of 'abc') {
       await put(cluster, 'c', `before-${name}`)
       await cluster.stop(name)
@@ -81,7 +80,7 @@ for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
 
     const started: string[] = []
     for (const name of order) {
-      await cluster.start(name, NEWEST)
+      await cluster.start(name, SMALL)
       await cluster.untilReady(name, 30_000)
       started.push(name)
       // Only the last node has all writes.
@@ -92,14 +91,7 @@ for (const order of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
     t.like(await cluster.during(cluster.on('a').status()), { missing: 0, atRisk: 0 })
   })
 
-test('with earlier defaults, any two of three nodes serve after all have stopped one after the other', async (t) => {
-  const cluster = await filled('abc')
-  for (const name of 'abc') await cluster.stop(name)
-  await cluster.start('ab', SMALL)
-  t.is(await cluster.count('a'), 10)
-})
-
-test('with earlier defaults, three nodes shrink to one if the first one is removed', async (t) => {
+test('three nodes shrink to one if the first one is removed', async (t) => {
   const cluster = await filled('abc')
   await cluster.stop('a')
   await cluster.during(cluster.store('c').remove('a', { force: true }))
@@ -154,9 +146,9 @@ slowTest('a node that restarts soon after the arrival of another one keeps its r
   t.true((await missingOn(cluster, 'b')) > 0)
 })
 
-for (const [what, own, defaults] of [
-  ['that lists only itself', ['sim://a'], '0.4'],
-  ['without seeds', [], '0.5'],
+for (const [what, own] of [
+  ['that lists only itself', ['sim://a']],
+  ['without seeds', []],
 ] as const)
   test(`a replaced seed ${what} joins the cluster that dials it, and starts alone within seconds`, async (t) => {
     const world = new World({ seed: 1 })
@@ -164,7 +156,7 @@ for (const [what, own, defaults] of [
     for (const name of 'abc')
       world.add(name, async (node) => {
         const seeds = name === 'a' ? own : ['sim://a']
-        const system = await node.createSystem({ defaults, seeds, membership: true, log: false })
+        const system = await node.createSystem({ seeds, membership: true, log: false })
         store(system, { disk: node.disk })
         rows.set(name, keyspace(system, 'rows', { shards: 1 }))
       })

@@ -247,7 +247,6 @@ export class Upkeep {
     const { ctx, system, peers, editor, options, replicas } = this.#node
     const reply = ctx.reply<boolean>()
     this.#node.shutdown = new Shutdown(reply, peers, editor, ctx.clock, options, {
-      yieldsToMinority: internalsOf(system).defaults.yieldsToMinority,
       stepDown: (map, staying, isLate) => replicas.stepDown(system, map, this.#heirsAmong(staying), isLate),
       isReplaced: (hosts) => this.#succession.isReplaced(hosts, ctx.clock.now()),
       members: () => system.members,
