@@ -85,7 +85,7 @@ serve({
   },
   async block(count) {
     const code = (): Promise<void> => Promise.reject(new TypeError('a bug'))
-    const buggy = workflows(system, workflow(protocol<{ run: () => void }>('buggy'), code, { blockOnErrors: true }))
+    const buggy = workflows(system, workflow(protocol<{ run: () => void }>('buggy'), code))
     await inFlight(count, (i) => buggy.start(`blocked-${i}`), FILL_IN_FLIGHT)
     const { blocked } = await buggy.counts()
     if (blocked !== count) throw new Error(`${blocked} of ${count} runs are blocked`)

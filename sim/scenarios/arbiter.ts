@@ -1,8 +1,7 @@
 import { type ArbiterOptions, diskRaftStorage } from '@troupe/strategies/consensus'
-import { linearizable, registerModel, type SimulatedNode } from '@troupe/testkit'
+import { linearizable, registerModel, type SimulatedNode, scenario } from '@troupe/testkit'
 import { DistantViews } from '../shared/faults/distant-views.ts'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { actOnRegisters, haveAll, readByClient, startMember } from '../shared/workloads/raft-registers.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const

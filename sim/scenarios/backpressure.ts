@@ -1,8 +1,7 @@
 import { type ActorSystem, AskError, actor, bounded, OfferError, protocol, type Ref } from '@troupe/core'
 import { type Output, observe, output, ValuesLostError } from '@troupe/core/rx'
-import type { Checker, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type SimulatedNode, scenario } from '@troupe/testkit'
 import { isLinked, noteLinks, notes, runOf, systemsOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const CAPACITY = 3
 const ITEMS = 30

@@ -20,9 +20,14 @@ import {
   LeastLoaded,
   RoundRobin,
 } from '@troupe/strategies/balancing'
-import type { Checker, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import {
+  type Checker,
+  type SimulatedClient,
+  type SimulatedCluster,
+  type SimulatedNode,
+  scenario,
+} from '@troupe/testkit'
 import { isLinked } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Order {
   readonly op: number

@@ -2,11 +2,10 @@ import { AskError, type Caller, type Clock, protocol, ReplyError, type Visitor }
 import type { ClientSystem } from '@troupe/core/client'
 import { entities, entitiesOf, entity } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
-import type { SimulatedClient, SimulatedNode } from '@troupe/testkit'
+import { type SimulatedClient, type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, join } from '../shared/checks/members.ts'
 import { spreadOf } from '../shared/faults/cpu-load.ts'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** Each line names its author, so that a handler can compare `ctx.caller` with the truth. */
 interface Room {

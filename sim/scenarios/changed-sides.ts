@@ -1,4 +1,4 @@
-import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import {
   agree,
   goneForGood,
@@ -9,7 +9,6 @@ import {
   wrongMembers,
 } from '../shared/checks/members.ts'
 import { Sides } from '../shared/faults/sides.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 30_000
 

@@ -1,6 +1,5 @@
 import { actor, protocol } from '@troupe/core'
-import { counterInterval } from '@troupe/testkit'
-import { scenario } from '../shared/scenario.ts'
+import { counterInterval, scenario } from '@troupe/testkit'
 
 interface Counter {
   add: (n: number) => number

@@ -1,4 +1,4 @@
-import { scenario } from '../shared/scenario.ts'
+import { scenario } from '@troupe/testkit'
 import { effectivelyOnce, shopIsOpen, trade, tradeGoesOn } from '../shared/workloads/deliveries.ts'
 
 /**

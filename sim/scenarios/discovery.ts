@@ -1,7 +1,6 @@
 import { type Discovery, hash32 } from '@troupe/core'
-import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, join, type MemberNote, wrongMembers } from '../shared/checks/members.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** All nodes are announced within this time, in ms. */
 const ANNOUNCED_MS = 3_000

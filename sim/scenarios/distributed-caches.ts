@@ -1,15 +1,16 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
 import { type Cache, cache, distributedCache, MemoryStore } from '@troupe/strategies/caching'
-import type { Checker, HistoryEvent } from '@troupe/testkit'
 import {
+  type Checker,
   type FaultKind,
+  type HistoryEvent,
   type Scenario,
   type SimulatedClient,
   type SimulatedNode,
+  scenario,
   versionedSessions,
 } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const NAMES = ['n1', 'n2', 'n3'] as const
 const KEYS = ['x', 'y'] as const

@@ -8,9 +8,8 @@ import {
   StaleContextError,
   type SystemEvent,
 } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Work {
   readonly id: number

@@ -1,6 +1,5 @@
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { withTrueStatus } from '../shared/checks/true-status.ts'
-import { scenario } from '../shared/scenario.ts'
 import { settleWaitingWork, startWaitingWork, useWaitingWork } from '../shared/workloads/waiting-work.ts'
 import { entitiesFor } from './entities.ts'
 

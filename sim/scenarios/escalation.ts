@@ -1,7 +1,6 @@
 import { type Actor, actor, oneForOne, protocol, type SpawnOptions, type SystemEvent } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Level {
   fail: () => void

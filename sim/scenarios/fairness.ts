@@ -1,8 +1,7 @@
 import { type Actor, actor, protocol, type Ref } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
 import { WorkingTime } from '../shared/faults/working-time.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Flood {
   again: () => void

@@ -1,8 +1,7 @@
 import type { Link, Random } from '@troupe/core'
-import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { cbor, sealed, sealedBytes, Tagged } from '../../packages/core/src/testing/network/raw-peer.ts'
 import { askAll, isLinked, type LinkNote, noteLinks, notes } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 import { inOrder, Talker, talker } from './pair-order.ts'
 
 /** Node that runs the intruder instead of a system. */

@@ -1,5 +1,5 @@
+import { scenario } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { Director, PATIENT } from './job-programs/director.ts'
 import { Mismatch } from './job-programs/model.ts'
 import { drawProgram } from './job-programs/program.ts'

@@ -1,8 +1,7 @@
 import { type Actor, actor, type Context, protocol, type Ref, type Terminated } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, firstIdOf, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const KIB = 1024
 /** Most small messages that are sent behind a large one. */

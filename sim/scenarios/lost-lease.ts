@@ -1,8 +1,7 @@
 import { keepLeaseHolder } from '@troupe/core'
-import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, notBothSidesFor, wrongMembers } from '../shared/checks/members.ts'
 import { DistantLease } from '../shared/faults/distant-lease.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** Longer than the time between the moments at which two sides detect their partition. */
 const TTL_MS = 3_000

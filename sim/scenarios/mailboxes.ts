@@ -9,10 +9,9 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
 import { type Item, MailboxModel } from '../shared/checks/mailbox-model.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Message extends Item {
   /** Duration of its handler, in ms; 0 returns at once. */

@@ -1,5 +1,5 @@
+import { scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, wrongMembers } from '../shared/checks/members.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /**
  * Membership after partitions: crashes, pauses and broken links. All nodes see the same members within 20 s, and no

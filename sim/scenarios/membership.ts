@@ -1,5 +1,5 @@
+import { scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, noFalseDowns, wrongMembers } from '../shared/checks/members.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /**
  * Membership without partitions: crashes, pauses and broken links. No healthy member is declared down, and in the end

@@ -1,6 +1,5 @@
 import { DIALECT, type Dialect } from '@troupe/core/testing'
-import type { SimulatedNode } from '@troupe/testkit'
-import { scenario } from '../shared/scenario.ts'
+import { type SimulatedNode, scenario } from '@troupe/testkit'
 import { remoteWatch, startWatching } from './remote-watch.ts'
 
 /** A feature bit that this version does not know. */

@@ -1,8 +1,14 @@
 import { type Actor, actor, bounded, type Overflow, protocol, type Ref, type Terminated } from '@troupe/core'
-import type { Checker, HistoryEvent, Scenario, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import {
+  type Checker,
+  type HistoryEvent,
+  type Scenario,
+  type SimulatedCluster,
+  type SimulatedNode,
+  scenario,
+} from '@troupe/testkit'
 import { allHaveEnded, firstViolation, Harness } from '../shared/checks/harness.ts'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Item {
   readonly id: string

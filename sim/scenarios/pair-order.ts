@@ -1,8 +1,7 @@
 import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import type { Checker, CheckResult, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type CheckResult, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** An actor that receives numbered messages. */
 export interface Talker {

@@ -1,7 +1,7 @@
+import { scenario } from '@troupe/testkit'
 import { agree } from '../shared/checks/members.ts'
 import { withTrueStatus } from '../shared/checks/true-status.ts'
 import { BAD_LINKS, SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { auditQueue, POISONED_DRAIN_MS, startQueue, useQueue } from '../shared/workloads/queue-desk.ts'
 
 const faultyQueue = scenario({

@@ -1,7 +1,6 @@
-import type { Checker, Scenario, SimulatedClient } from '@troupe/testkit'
+import { type Checker, type Scenario, type SimulatedClient, scenario } from '@troupe/testkit'
 import { Walk } from '../../packages/strategies/src/testing/raft/walk.ts'
 import type { WalkFaults } from '../../packages/strategies/src/testing/raft/walking-member.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const STEPS = 3_000
 

@@ -1,9 +1,7 @@
 import type { Disk, DiskFile } from '@troupe/core'
 import { diskRaftStorage } from '@troupe/strategies/consensus'
-import type { SimulatedNode } from '@troupe/testkit'
-import { counterInterval } from '@troupe/testkit'
+import { counterInterval, type SimulatedNode, scenario } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { add, readSums, startSum } from '../shared/workloads/raft-sum.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const

@@ -1,7 +1,6 @@
 import { diskRaftStorage } from '@troupe/strategies/consensus'
-import { linearizable, registerModel } from '@troupe/testkit'
+import { linearizable, registerModel, scenario } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { actOnRegisters, readAll, startMember } from '../shared/workloads/raft-registers.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const

@@ -1,7 +1,6 @@
 import { type ConfigurationChange, diskRaftStorage, type MemberChange } from '@troupe/strategies/consensus'
-import { linearizable, registerModel, type SimulatedClient } from '@troupe/testkit'
+import { linearizable, registerModel, type SimulatedClient, scenario } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { actOnRegisters, readByClients, someMember, startMember } from '../shared/workloads/raft-registers.ts'
 
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'] as const

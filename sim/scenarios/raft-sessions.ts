@@ -1,7 +1,6 @@
 import { diskRaftStorage } from '@troupe/strategies/consensus'
-import { counterInterval } from '@troupe/testkit'
+import { counterInterval, scenario } from '@troupe/testkit'
 import { SITE } from '../shared/faults/network.ts'
-import { scenario } from '../shared/scenario.ts'
 import { add, readSums, startSum } from '../shared/workloads/raft-sum.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3'] as const

@@ -1,9 +1,8 @@
 import { actor, protocol, type Ref } from '@troupe/core'
 import { remoteIdOf } from '@troupe/core/hooks/internal'
 import { nodeOf } from '@troupe/core/internal'
-import type { SimulatedCluster } from '@troupe/testkit'
+import { type SimulatedCluster, scenario } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Room {
   name: () => string

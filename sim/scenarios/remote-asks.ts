@@ -1,7 +1,6 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import type { Checker, HistoryEvent, SimulatedClient, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedClient, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** An order: work for `workMs`, then answer `op`, or ask `next` for it. */
 interface Order {

@@ -10,10 +10,9 @@ import {
 import { remoteIdOf } from '@troupe/core/hooks/internal'
 import { nodeOf } from '@troupe/core/internal'
 import type { Dialect } from '@troupe/core/testing'
-import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import { isLinked, noteLinks, noteStalls, notingDials } from '../shared/checks/link-notes.ts'
 import { type Notice, type Seen, type Terms, Watches } from '../shared/checks/watches.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const TERMS: Terms = { graceMs: 4_000, heartbeatMs: 250, healedMs: 12_000 }
 /** Largest number of subjects of a node at one time. */

@@ -1,4 +1,4 @@
-import type { Checker, SimulatedCluster } from '@troupe/testkit'
+import { type Checker, type SimulatedCluster, scenario } from '@troupe/testkit'
 import {
   agree,
   goneForGood,
@@ -10,7 +10,6 @@ import {
   wrongMembers,
 } from '../shared/checks/members.ts'
 import { Sides, shuffled } from '../shared/faults/sides.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 25_000
 

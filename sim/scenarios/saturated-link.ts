@@ -1,8 +1,7 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import type { Checker } from '@troupe/testkit'
+import { type Checker, scenario } from '@troupe/testkit'
 import { type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
 import { type Tap, tapped } from '../shared/checks/wire-tap.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const HEARTBEAT_MS = 250
 /** Longest time for an answer to a ping, in ms. The link's buffer empties in less; the queue before it takes 10 s. */

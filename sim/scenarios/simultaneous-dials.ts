@@ -1,9 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
-import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks, notes } from '../shared/checks/link-notes.ts'
 import { type OpenedNote, systemTap } from '../shared/checks/system-wire.ts'
 import { lingering, tapped } from '../shared/checks/wire-tap.ts'
-import { scenario } from '../shared/scenario.ts'
 import { inOrder, Talker, talker } from './pair-order.ts'
 
 /** Delay between the end of a link at this side and the end of its socket, in ms. */

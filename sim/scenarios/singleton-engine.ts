@@ -1,6 +1,6 @@
+import { scenario } from '@troupe/testkit'
 import { goneForGood } from '../shared/checks/members.ts'
 import { faultyEngine, withIdleLinks } from '../shared/faults/engine.ts'
-import { scenario } from '../shared/scenario.ts'
 import { enter } from '../shared/workloads/singletons.ts'
 import { singleton } from './singleton.ts'
 

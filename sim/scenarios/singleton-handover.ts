@@ -1,6 +1,6 @@
+import { scenario } from '@troupe/testkit'
 import { agree } from '../shared/checks/members.ts'
 import { nothingLost, oneAtATime } from '../shared/checks/singleton-laws.ts'
-import { scenario } from '../shared/scenario.ts'
 import { askDesk, enter, fallSilent, stay } from '../shared/workloads/singletons.ts'
 
 /** Singleton on nodes that leave: it moves to another node each time. No message to it is lost (law 16). */

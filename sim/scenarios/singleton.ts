@@ -1,6 +1,6 @@
+import { scenario } from '@troupe/testkit'
 import { agree } from '../shared/checks/members.ts'
 import { oneAtATime } from '../shared/checks/singleton-laws.ts'
-import { scenario } from '../shared/scenario.ts'
 import { askDesk, enter, fallSilent, stay } from '../shared/workloads/singletons.ts'
 
 /**

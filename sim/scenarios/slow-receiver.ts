@@ -1,7 +1,6 @@
 import { actor, OfferError, protocol, type Ref } from '@troupe/core'
-import type { Checker, HistoryEvent, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks, notes, runOf, systemsOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const KIB = 1024
 /** Size of an item, in bytes: large enough that the limit in bytes applies before the one in messages. */

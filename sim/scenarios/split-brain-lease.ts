@@ -1,7 +1,7 @@
 import { keepLeaseHolder } from '@troupe/core'
+import { scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, neverBothSides, wrongMembers } from '../shared/checks/members.ts'
 import { DistantLease } from '../shared/faults/distant-lease.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /**
  * Partitioned cluster with a lease outside of it: the lease is slow, and unreachable at times. At most one side

@@ -1,7 +1,6 @@
 import { downAll, keepMajority, keepOldest, type SplitBrainStrategy, staticQuorum } from '@troupe/core'
-import type { SimulatedNode } from '@troupe/testkit'
+import { type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, neverBothSides, wrongMembers } from '../shared/checks/members.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** `keepMajority` and `keepOldest` twice as often: they depend on the known members, which may differ between nodes. */
 const STRATEGIES: readonly ((nodes: number) => SplitBrainStrategy)[] = [

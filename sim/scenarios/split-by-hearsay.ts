@@ -1,7 +1,6 @@
-import type { SimulatedCluster } from '@troupe/testkit'
+import { type SimulatedCluster, scenario } from '@troupe/testkit'
 import { wrongMembers } from '../shared/checks/members.ts'
 import { partitionByHearsay } from '../shared/faults/hearsay.ts'
-import { scenario } from '../shared/scenario.ts'
 import { splitBrain } from './split-brain.ts'
 
 const DURATION_MS = 20_000

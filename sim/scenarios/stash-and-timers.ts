@@ -8,9 +8,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
-import { scenario } from '../shared/scenario.ts'
 
 /** A numbered message. */
 interface Numbered {

@@ -1,8 +1,7 @@
 import type { Link, Random } from '@troupe/core'
-import type { Checker, SimulatedNode } from '@troupe/testkit'
+import { type Checker, type SimulatedNode, scenario } from '@troupe/testkit'
 import { cbor, challenge, proofOf, sealed, unsealed } from '../../packages/core/src/testing/network/raw-peer.ts'
 import { askAll, isLinked, type LinkNote, noteLinks, notes } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 import { Talker, talker } from './pair-order.ts'
 
 /** Node that runs the intruder, which does not know the secret. */

@@ -10,10 +10,9 @@ import {
   type Supervision,
   type SystemEvent,
 } from '@troupe/core'
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
 import { RestartModel } from '../shared/checks/restart-model.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Worker {
   work: (takesMs: number) => void

@@ -1,7 +1,6 @@
-import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, goneForGood, join, noFalseDowns, wrongMembers } from '../shared/checks/members.ts'
 import { resolving, swapAddresses } from '../shared/faults/addresses.ts'
-import { scenario } from '../shared/scenario.ts'
 
 const DURATION_MS = 15_000
 const SWAP_MS = 3_000

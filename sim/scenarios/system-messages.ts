@@ -1,9 +1,8 @@
 import { nodeOf } from '@troupe/core/internal'
-import type { Checker, HistoryEvent, SimulatedCluster } from '@troupe/testkit'
+import { type Checker, type HistoryEvent, type SimulatedCluster, scenario } from '@troupe/testkit'
 import { isLinked, type LinkNote, systemsOf } from '../shared/checks/link-notes.ts'
 import { SystemWire, systemTap } from '../shared/checks/system-wire.ts'
 import { lingering, tapped } from '../shared/checks/wire-tap.ts'
-import { scenario } from '../shared/scenario.ts'
 import { Observer, remoteWatch, startWatching, watching } from './remote-watch.ts'
 
 /** Delay between the end of a link at this side and the end of its socket, in ms. */

@@ -1,9 +1,8 @@
 import { actor, protocol } from '@troupe/core'
 import { topic, topics as topicsOf } from '@troupe/core/cluster'
 import { firstUidOf } from '@troupe/core/internal'
-import type { Checker, SimulatedCluster } from '@troupe/testkit'
+import { type Checker, type SimulatedCluster, scenario } from '@troupe/testkit'
 import { isLinked, noteLinks, systemsOf } from '../shared/checks/link-notes.ts'
-import { scenario } from '../shared/scenario.ts'
 
 interface Bulletin {
   readonly from: string

@@ -9,10 +9,10 @@ import { manualRuntime, within } from '@troupe/testkit'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 
-async function stage(defaults = '0.4') {
+async function stage() {
   const runtime = manualRuntime()
   const transport = memoryNetwork().transport()
-  const system = await createSystem({ name: 'a', defaults, runtime, transport, membership: true, log: false })
+  const system = await createSystem({ name: 'a', runtime, transport, membership: true, log: false })
   const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
   return { runtime, system, sleep }
 }
@@ -67,8 +67,8 @@ for (const [host, start] of Object.entries(HOSTS)) {
     t.deepEqual(await within(runtime, Promise.all(asks)), ['value', 'value', 'failed handler', 'failed handler'])
   })
 
-  test(`no failed timer, pipe or task restarts ${host} under the defaults of 0.5, and each fails its deferred reply`, async (t) => {
-    const { runtime, system, sleep } = await stage('0.5')
+  test(`no failed timer, pipe or task restarts ${host}, and each fails its deferred reply`, async (t) => {
+    const { runtime, system, sleep } = await stage()
     let starts = 0
     const service = actor('stock', (ctx) => {
       starts++
@@ -96,9 +96,9 @@ for (const [host, start] of Object.entries(HOSTS)) {
   })
 }
 
-test('a failed request restarts its actor under earlier defaults or with alwaysRestart, and a failed timer before 0.5', async (t) => {
-  const startsAfter = async (name, defaults, options) => {
-    const { runtime, system } = await stage(defaults)
+test('a failed request or timer restarts its actor only with alwaysRestart', async (t) => {
+  const startsAfter = async (name, options) => {
+    const { runtime, system } = await stage()
     let starts = 0
     const service = actor('stock', (ctx) => {
       starts++
@@ -108,12 +108,10 @@ test('a failed request restarts its actor under earlier defaults or with alwaysR
     await runtime.advance(1_000)
     return starts
   }
-  t.is(await startsAfter('write', '0.4'), 2)
-  t.is(await startsAfter('write', '0.3'), 4)
-  t.is(await startsAfter('write', '0.4', { supervise: alwaysRestart }), 4)
-  t.is(await startsAfter('writeLater', '0.4'), 4)
-  t.is(await startsAfter('writeLater', '0.5'), 2)
-  t.is(await startsAfter('writeLater', '0.5', { supervise: alwaysRestart }), 4)
+  t.is(await startsAfter('write'), 2)
+  t.is(await startsAfter('write', { supervise: alwaysRestart }), 4)
+  t.is(await startsAfter('writeLater'), 2)
+  t.is(await startsAfter('writeLater', { supervise: alwaysRestart }), 4)
 })
 
 test('a handler that throws after ctx.reply() fails that reply', async (t) => {

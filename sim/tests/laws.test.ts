@@ -50,9 +50,7 @@ slowTest(
 )
 
 slowTest('a node rebuilds a log that is corrupt again after its repair', async (t) => {
-  // This seed corrupts the log twice in a run without `defaults`.
-  const scenario = { ...badDay, defaults: [undefined] }
-  t.deepEqual((await simulate({ scenario, seed: 15_100_911, turnLimitMs: 60_000 })).violations, [])
+  t.deepEqual((await simulate({ scenario: badDay, seed: 15_100_911, turnLimitMs: 60_000 })).violations, [])
 })
 
 interface Monitor {
@@ -385,8 +383,8 @@ for (const seed of SITUATION_SEEDS) {
     for (const events of office.events.values()) t.false(events.some((event) => event.startsWith('peer-down')))
   })
 
-  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin with defaults '0.4' (seed ${seed}) (law 11)`, async (t) => {
-    const office = await Office.open({ seed, defaults: '0.4' }, 'a', 'b', 'c', 'd')
+  test(`a partition longer than the grace period is one death for each pair, and then the nodes rejoin (seed ${seed}) (law 11)`, async (t) => {
+    const office = await Office.open({ seed }, 'a', 'b', 'c', 'd')
     const { world } = office
     const watched = ['a', 'b'].map((here) => office.watcher(here, office.desk(here, 'c')))
     await world.advance(100)

@@ -20,19 +20,17 @@ const tickerOn = (host) => (ctx) => {
 }
 const ticker = actor(Ticker, tickerOn(''))
 
-async function cluster(names, start, defaults = '0.5') {
+async function cluster(names, start) {
   const world = new World({ seed: 1 })
   const refs = {}
-  const lines = []
   for (const name of names)
     world.add(name, async (machine) => {
-      const log = (_level, _path, line) => lines.push(line)
-      const options = { defaults, seeds: machine.others, membership: true, expose: [Ticker], log }
+      const options = { seeds: machine.others, membership: true, expose: [Ticker] }
       refs[name] = start(await machine.createSystem(options), name)
     })
   await world.start()
   await world.advance(8_000)
-  return { world, refs, lines, systemOf: (name) => world.nodes.get(name).system }
+  return { world, refs, systemOf: (name) => world.nodes.get(name).system }
 }
 
 /** Collects the values, and then the code of the error or `complete`. */
@@ -110,15 +108,12 @@ const ROUTERS = {
 }
 
 for (const [name, router] of Object.entries(ROUTERS))
-  test(`a ${name} refuses an observer under the defaults of 0.5, and warns before`, async (t) => {
-    for (const defaults of ['0.4', '0.5']) {
-      const start = (system) => system.spawn(router([system.spawn(ticker), system.spawn(ticker)]))
-      const { world, refs, lines, systemOf } = await cluster('a', start, defaults)
-      const seen = follow(systemOf('a'), refs.a)
-      await world.advance(1_000)
-      t.deepEqual(seen, defaults === '0.5' ? ['ASK_FAILED'] : [])
-      t.is(/observe each target/.test(lines.join()), defaults === '0.4')
-    }
+  test(`a ${name} refuses an observer`, async (t) => {
+    const start = (system) => system.spawn(router([system.spawn(ticker), system.spawn(ticker)]))
+    const { world, refs, systemOf } = await cluster('a', start)
+    const seen = follow(systemOf('a'), refs.a)
+    await world.advance(1_000)
+    t.deepEqual(seen, ['ASK_FAILED'])
   })
 
 test('observe throws for a value that is not the ref of an actor', async (t) => {

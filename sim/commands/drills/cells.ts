@@ -87,7 +87,7 @@ export function changesOf({ parts }: Cell, seed: number | string): Changes {
 export function drillCell(cell: Cell, seed: number | string): Promise<DrillReport> {
   const { program, event, create } = cell
   const options = { ...create(event, changesOf(cell, seed)), seed }
-  return program.endsWith('hasty') ? runStages(event, hastyStages(event), options) : drill(event, options)
+  return program.endsWith('hasty') ? runStages(hastyStages(event), options) : drill(event, options)
 }
 
 /** The work of a hasty release may wait. A last update brings all handlers, and its audit of all requests excuses nothing. */

@@ -1,7 +1,6 @@
-import type { Scenario } from '@troupe/testkit'
+import { type Scenario, scenario } from '@troupe/testkit'
 import { agree } from '../../shared/checks/members.ts'
 import { SITE } from '../../shared/faults/network.ts'
-import { scenario } from '../../shared/scenario.ts'
 import { Director, startNode, storageOf } from './director.ts'
 import { drawProgram } from './generator.ts'
 import { partsOf, printed, pruned } from './program.ts'

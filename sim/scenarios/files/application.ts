@@ -78,10 +78,9 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   site.drives.set(name, blocks)
   node.disk.room = () => blocks.room()
   const engine = site.hasEngine ? faultyEngine(node, DURATION_MS - TIMEOUT_MS, TIMEOUT_MS, site.createEngine) : null
-  const minMembers = Math.floor((node.others.length + 1) / 2) + 1
   const system = await node.createSystem({
     ...(engine === null
-      ? { seeds: [node.address, ...node.others], membership: node.defaults === undefined ? { minMembers } : {} }
+      ? { seeds: [node.address, ...node.others], membership: true }
       : { membership: engine.membership }),
   })
   store(system, engine === null ? { disk: node.disk } : { engine })

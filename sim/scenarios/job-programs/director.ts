@@ -36,7 +36,7 @@ export class Director {
   constructor(world: World, site: Site) {
     this.#world = world
     this.#site = site
-    this.#model = new Model(site.terms!, site.terms!.hasDefaults)
+    this.#model = new Model(site.terms!)
   }
 
   get #queue(): Queue<Payload> {

@@ -54,14 +54,12 @@ export class Model {
   /** The jobs that were active at a crash. */
   readonly stalled: Set<Job> = new Set()
   readonly #limits: Limits
-  readonly #hasDefaults: boolean
   readonly #usedKeys = new Set<string>()
   #pausedUntilMs = 0
   #turns = 0
 
-  constructor(limits: Limits, hasDefaults: boolean) {
+  constructor(limits: Limits) {
     this.#limits = limits
-    this.#hasDefaults = hasDefaults
   }
 
   stateOf(name: string, atMs: number = this.nowMs): State {
@@ -99,7 +97,7 @@ export class Model {
     if (effect === 'create later') job.replacement = this.#created(name, delayMs)
     if (effect === 'delete') this.jobs.delete(name)
     if (effect === 'delete replacement') {
-      if (!this.#hasDefaults || job.replacement === null) return false
+      if (job.replacement === null) return false
       job.replacement = null
     }
     if (effect === 'requeue')

@@ -10,7 +10,7 @@ export interface Payload {
 }
 
 export interface Site {
-  terms: (Limits & { readonly hasEngine: boolean; readonly hasDefaults: boolean }) | null
+  terms: (Limits & { readonly hasEngine: boolean }) | null
   /** Whether the next process is a script. */
   isScript: boolean
   queue: Queue<Payload> | null
@@ -25,7 +25,6 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     concurrency: 1 + random.below(2),
     groupConcurrency: 1 + random.below(2),
     hasEngine: random.below(2) === 0,
-    hasDefaults: node.defaults !== undefined,
   }
   const { hasEngine, groupConcurrency } = site.terms
   const system = await node.createSystem({

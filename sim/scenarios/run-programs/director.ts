@@ -81,7 +81,7 @@ function orderOf(shared: Shared): Workflow<Order> {
     await ctx.waitFor('approve')
     await step('pay', () => model.ended(ctx.key, 'completed'))
   }
-  return workflow(protocol<Order>('order'), code, { blockOnErrors: true })
+  return workflow(protocol<Order>('order'), code)
 }
 
 /** Runs each line of a program on the node and on the model, at times when no timer races with it. */

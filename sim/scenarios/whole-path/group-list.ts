@@ -127,11 +127,9 @@ export class GroupList {
   /** Each request sees the acknowledged writes that its ref has sent before it. */
   async #checkOrder(node: string, ids: readonly (number | null)[], requests: readonly Promise<Seen>[]): Promise<void> {
     const { ref } = this.#groups.get(node)!
-    // Before the defaults of 0.5, the primary answers the query of a state machine without waiting for asked writes (R8).
-    const mayOvertake = this.#terms.groupCode === 'machine' && !this.#terms.backupReaders.includes(node)
     let length = 0
     for (const [i, outcome] of (await Promise.allSettled(requests)).entries()) {
-      if (outcome.status === 'rejected' || (mayOvertake && ids[i] === null)) continue
+      if (outcome.status === 'rejected') continue
       if (length > 0) this.#answers.add(ref, outcome.value, { 'group-reorders': length + (ids[i] === null ? 0 : 1) })
       length = outcome.value.length
     }

@@ -1,5 +1,4 @@
 import type { ActorSystem, Protocol, Ref, Transport } from '@troupe/core'
-import { firstUidOf } from '@troupe/core/internal'
 import type { HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 
 /** History note about a connection: it is up, it is lost, or the other run is down for good. */
@@ -95,38 +94,16 @@ export function systemsOf({ nodes }: SimulatedCluster, without?: string): ActorS
 
 /**
  * Whether all nodes run, and each two are connected to each other, even if they have declared each other down before.
- * Before `defaults: '0.4'`, two that have done so stay apart if each has another peer that would lose its refs by a rejoin.
  *
  * @param without a node without a system
  */
 export function isLinked(cluster: SimulatedCluster, without?: string): boolean {
-  const { nodes, history } = cluster
+  const { nodes } = cluster
   if ([...nodes.values()].some(({ others }) => others.length >= nodes.size)) return false
   const systems = systemsOf(cluster, without)
-  const mustRejoin = [...nodes.values()].some(({ defaults }) => defaults !== undefined && defaults !== '0.3')
-  const staysApart = (here: ActorSystem, there: ActorSystem): boolean =>
-    !mustRejoin &&
-    notes<LinkNote>(history, 'down').some(({ uid, peer }) => uid === here.uid && peer === there.uid) &&
-    hasRefHolder(cluster, here)
   return systems.every((here) =>
-    systems.every(
-      (there) => here === there || here.peers.some(({ uid }) => uid === there.uid) || staysApart(here, there),
-    ),
+    systems.every((there) => here === there || here.peers.some(({ uid }) => uid === there.uid)),
   )
-}
-
-/** A peer that has rejoined counts after this time, in ms. */
-const RETURN_MS = 10_000
-
-/** Whether a system is connected to a node that keeps it from rejoining. */
-function hasRefHolder({ history, nowMs }: SimulatedCluster, system: ActorSystem): boolean {
-  const isSettled = (uid: string): boolean =>
-    firstUidOf(uid) === uid ||
-    history.some(({ f, value, at = 0 }) => {
-      const note = value as LinkNote
-      return f === 'up' && note.uid === system.uid && note.peer === uid && nowMs - at >= RETURN_MS
-    })
-  return system.peers.some(({ uid, role }) => role !== 'client' && isSettled(uid))
 }
 
 /**

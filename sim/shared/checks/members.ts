@@ -44,9 +44,8 @@ export async function join(
   terms: Partial<CreateSystemOptions> = {},
 ): Promise<ActorSystem> {
   const minMembers = (node.others.length + 1) / 2 + 1
-  const { defaults } = { defaults: node.defaults, ...terms }
-  // With `defaults`, the majority is that of the listed seeds.
-  const countsSeeds = defaults !== undefined && terms.seeds === undefined
+  // By default, `minMembers` is the majority of the listed seeds.
+  const countsSeeds = terms.seeds === undefined
   const membership = {
     ...MEMBERSHIP,
     ...(!countsSeeds && { minMembers: Math.floor(minMembers) }),

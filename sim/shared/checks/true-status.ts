@@ -1,6 +1,6 @@
 /** The law "the status is true". It compares the verdict of health with what the requests and the replicas of the nodes show. */
 import type { ActorSystem, Clock } from '@troupe/core'
-import type { Scenario, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { scenario as plainScenario, type Scenario, type SimulatedCluster, type SimulatedNode } from '@troupe/testkit'
 import { nodeAgent } from '../../../packages/console/src/agent.ts'
 import { faultsOf } from '../../../packages/console/src/cluster-view.ts'
 import type { Fault } from '../../../packages/console/src/health/fault.ts'
@@ -8,7 +8,6 @@ import { isHealthy } from '../../../packages/console/src/health/verdict.ts'
 import { partsOf, readPart } from '../../../packages/console/src/parts.ts'
 import { localData } from '../../../packages/data/src/local/local-data.ts'
 import { lastRowFaultMs } from '../faults/row-files.ts'
-import { scenario as plainScenario } from '../scenario.ts'
 
 export const LAW = 'the status is true'
 /** The status must tell of a trouble that has lasted this long. */

@@ -1,8 +1,7 @@
 import { type Actor, actor, protocol, type Ref } from '@troupe/core'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
-import type { FaultKind, Scenario, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type FaultKind, type Scenario, type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
-import { scenario } from '../scenario.ts'
 
 interface Resource {
   /** Records an action and its epoch. */

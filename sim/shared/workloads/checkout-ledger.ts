@@ -67,7 +67,7 @@ export class Ledger {
   violation: string | null = null
   readonly #undone = new Set<string>()
   #tokens = 0
-  /** The keys of the runs that have met code with `defaults` that blocks them or their child. They free their slot of `runConcurrency`. */
+  /** The keys of the runs that have met code that blocks them or their child. They free their slot of `runConcurrency`. */
   readonly blocked: Set<string> = new Set()
   readonly #chargeNames = new Map<string, Set<string>>()
   /** The times during which the functions of the audited runs were open. */
@@ -112,7 +112,7 @@ export class Ledger {
     this.#check(later === undefined, 'W4', run, `undid ${name} before ${later}`)
   }
 
-  /** A run has reached the renamed step. @param isStrict whether this code has `defaults`, and knows only this name of the step */
+  /** A run has reached the renamed step. @param isStrict whether this code knows only this name of the step */
   charged(key: string, name: string, isStrict: boolean): void {
     const names = this.#chargeNames.get(key) ?? new Set<string>()
     this.#chargeNames.set(key, names.add(name))

@@ -13,7 +13,6 @@ import { agree, join } from '../checks/members.ts'
 import { placementOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
-import { ALL_DEFAULTS } from '../scenario.ts'
 import { Ledger, marksAudit, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
 /**
@@ -44,7 +43,7 @@ const Desk = protocol<{ act: () => unknown }>('checkout-desk')
 const sharedOf = (clock: Clock) => ({
   ledger: new Ledger(clock),
   terms: null as { hasEngine: boolean; shards: number; idleMs: number } | null,
-  rules: null as { blockOnErrors: boolean; runConcurrency: number | null } | null,
+  rules: null as { runConcurrency: number | null } | null,
   nextCrashMs: 0,
   joined: new Map<string, Workflows<Checkout>>(),
 })
@@ -53,7 +52,7 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const { random } = node
   const shared = node.outside(sharedOf)
   shared.terms ??= { hasEngine: random.below(3) === 0, shards: 1 + random.below(2), idleMs: 1 + random.below(1_000) }
-  shared.rules ??= { blockOnErrors: random.below(3) > 0, runConcurrency: random.below(3) === 0 ? 6 : null }
+  shared.rules ??= { runConcurrency: random.below(3) === 0 ? 6 : null }
   const { hasEngine, shards, idleMs } = shared.terms
   const { runConcurrency } = shared.rules
   const options = { idleMs, ...(hasEngine ? { shards } : placementOf(node, shards)) }
@@ -61,10 +60,7 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const system = await join(
     node,
     { foundAfterMs: 100 },
-    {
-      ...(engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership }),
-      ...(hasDefaults(node) && { defaults: node.defaults ?? ALL_DEFAULTS.at(-1)! }),
-    },
+    engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership },
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const { checkout, pack } = program(node)
@@ -85,16 +81,10 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   system.register(Desk, system.spawn(desk))
 }
 
-/** If the seed draws no `defaults`, the even versions set them, so nodes with and without it share a cluster. */
-function hasDefaults(node: SimulatedNode): boolean {
-  return node.defaults !== undefined || Number(node.version) % 2 === 0
-}
-
 function program(node: SimulatedNode) {
   const shared = node.outside(sharedOf)
   const { ledger } = shared
   const version = Number(node.version)
-  const { blockOnErrors } = shared.rules!
 
   /** Calls the outside system, with the faults of the plan. */
   async function call<T>(run: RunRecord, point: string, { attempt }: StepContext, effect: () => T): Promise<T> {
@@ -128,14 +118,14 @@ function program(node: SimulatedNode) {
     const known = { ...seen }
     const work = (attempt: StepContext): Promise<Receipt> => {
       ledger.saw(run, known)
-      if (version === 6 && blockOnErrors && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) {
+      if (version === 6 && name === (plan.sleepMs % 2 === 0 ? 'ship' : 'pack')) {
         ledger.blocked.add(plan.key)
         JSON.parse('a bug')
       }
       return call(run, name, attempt, () => ledger.apply(run, name, attempt.id))
     }
     const stepName = name === 'charge' && version === 3 ? 'pay' : name
-    if (name === 'charge') ledger.charged(plan.key, stepName, hasDefaults(node) && version % 2 === 1)
+    if (name === 'charge') ledger.charged(plan.key, stepName, version % 2 === 1)
     return ctx.step(stepName, work, {
       retryIf: ({ message }) => message !== 'refused',
       ...(!name.startsWith('quote') && undoOptions(run, name, ({ id }) => id)),
@@ -172,13 +162,9 @@ function program(node: SimulatedNode) {
       seen.ship = await step(ctx, plan, 'ship', seen)
       return seen
     },
-    {
-      version: Math.min(version, 2),
-      blockOnBugs: true,
-      ...(!(blockOnErrors && hasDefaults(node)) && { blockOnErrors }),
-    },
+    { version: Math.min(version, 2) },
   )
-  return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {}), { blockOnErrors: false }) }
+  return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {})) }
 }
 
 /** Starts a run, or acts on one of the latest. */

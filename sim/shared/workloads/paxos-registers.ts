@@ -1,9 +1,15 @@
 import { type Actor, oneForOne, protocol } from '@troupe/core'
 import { type AcceptorStorage, type PaxosAcceptor, PaxosRegister, paxosAcceptor } from '@troupe/strategies/consensus'
 import { diskEntries } from '@troupe/strategies/replication'
-import type { Checker, FaultOptions, Scenario, SimulatedClient, SimulatedNode } from '@troupe/testkit'
+import {
+  type Checker,
+  type FaultOptions,
+  type Scenario,
+  type SimulatedClient,
+  type SimulatedNode,
+  scenario,
+} from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
 import { lastRead } from './last-read.ts'
 import { NamedReplicas } from './named-replicas.ts'
 

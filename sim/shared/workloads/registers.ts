@@ -1,8 +1,7 @@
 import { protocol } from '@troupe/core'
 import { QuorumRegister, type RegisterReplica, registerReplica } from '@troupe/strategies/replication'
-import type { Checker, Scenario, SimulatedClient } from '@troupe/testkit'
+import { type Checker, type Scenario, type SimulatedClient, scenario } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
 import { lastRead } from './last-read.ts'
 import { NamedReplicas } from './named-replicas.ts'
 

@@ -7,10 +7,10 @@ import {
   type Scenario,
   type SimulatedClient,
   type SimulatedCluster,
+  scenario,
   setModel,
 } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
-import { scenario } from '../scenario.ts'
 import { appointOne, copiesOf, findPrimary, knownCopies, NAMES, startReplica, type View } from './replicas.ts'
 
 /** Answer of a read, and the replica that gave it. */

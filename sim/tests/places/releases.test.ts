@@ -61,26 +61,27 @@ async function exchange(t, ofServer, ofDialler, isPage) {
 }
 
 /** The released node does not know the new one, so it must accept its dial. */
-async function joinWithDefaults(t, released, minMembers) {
+async function joinReleased(t, released, minMembers) {
   const start = ({ createSystem, webSocketTransport }, options) =>
     createSystem({ ...PATIENT, name: 'member', transport: webSocketTransport({ port: 0 }), ...options })
   const membership = { aloneAfterMs: 600_000, stableAfterMs: 600_000 }
   const old = await start(released, { membership: { ...membership, minMembers } })
-  const updated = await start(current, { defaults: '0.3', seeds: [old.address], membership })
+  const updated = await start(current, { seeds: [old.address], membership })
   t.teardown(() => Promise.all([updated.stop(), old.stop()]))
   await updated.ready({ timeoutMs: 60_000 })
   t.is(updated.members.length, 2)
 }
 
-for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE, '8ad03b66', '438be059'])
+for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE])
   test.serial(
-    `nodes and pages of ${commit} exchange offers and streams with this version, in both directions, and accept a member with defaults`,
+    `nodes and pages of ${commit} exchange offers and streams with this version, in both directions, and accept a new member`,
     async (t) => {
       const folder = mkdtempSync(join(tmpdir(), 'troupe-release-'))
       t.teardown(() => rmSync(folder, { recursive: true }))
       const bundle = await releasedProgram(fileURLToPath(new URL('api.ts', import.meta.url)), folder, commit)
-      const released = await import(pathToFileURL(bundle).href)
-      for (const minMembers of [1, 2]) await joinWithDefaults(t, released, minMembers)
+      const api = await import(pathToFileURL(bundle).href)
+      const released = { ...api, createSystem: (options) => api.createSystem({ ...options, defaults: '0.5' }) }
+      for (const minMembers of [1, 2]) await joinReleased(t, released, minMembers)
       for (const isPage of [false, true]) {
         await exchange(t, released, current, isPage)
         await exchange(t, current, released, isPage)

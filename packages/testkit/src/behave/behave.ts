@@ -1,4 +1,4 @@
-import { type Actor, checkOptions, type DefaultsRelease, is, type SpawnOptions } from '@troupe/core'
+import { type Actor, checkOptions, is, type SpawnOptions } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import type { Alone, StandIn } from './alone.ts'
 import { Stage } from './stage.ts'
@@ -7,8 +7,6 @@ import { Stage } from './stage.ts'
 export interface BehaveOptions extends SpawnOptions {
   /** Seed of all random numbers: an integer of at least 0. Default 1. */
   readonly seed?: number
-  /** The option `defaults` of the actor's system. */
-  readonly defaults?: DefaultsRelease
   /** The option `inheritContext` of the actor's system: handlers see the asynchronous context around this call. */
   readonly inheritContext?: boolean
 }
@@ -40,13 +38,12 @@ export type BehaveArgs<A> = [A] extends [void]
 export async function behave<P, A = void>(actor: Actor<P, A>, ...options: BehaveArgs<A>): Promise<Alone<P>> {
   const {
     seed = 1,
-    defaults,
     inheritContext = false,
     argsFrom,
     ...rest
   }: BehaveOptions & { argsFrom?: (standIn: StandIn) => A } = options[0] ?? {}
   checkOptions('behave', { seed, argsFrom }, { seed: is.integer(0), argsFrom: is.function })
-  const stage = await Stage.around<P>(manualRuntime(seed), defaults, inheritContext)
+  const stage = await Stage.around<P>(manualRuntime(seed), inheritContext)
   const args = argsFrom === undefined ? {} : { args: argsFrom((name, answer) => stage.standIn(name, answer)) }
   await stage.start(actor, { name: 'subject', ...rest, ...args })
   return stage

@@ -6,7 +6,6 @@ import {
   type AskOptions,
   type Context,
   createSystem,
-  type DefaultsRelease,
   type Interceptor,
   type MessageName,
   type Payload,
@@ -46,15 +45,10 @@ export class Stage<P> implements Alone<P>, Recorder {
     this.runtime = runtime
   }
 
-  static async around<P>(
-    runtime: ManualRuntime,
-    defaults: DefaultsRelease | undefined,
-    inheritContext: boolean,
-  ): Promise<Stage<P>> {
+  static async around<P>(runtime: ManualRuntime, inheritContext: boolean): Promise<Stage<P>> {
     const stage = new Stage<P>(runtime)
     stage.#system = await createSystem({
       name: 'alone',
-      ...(defaults !== undefined && { defaults }),
       inheritContext,
       runtime,
       log: false,

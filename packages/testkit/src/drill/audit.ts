@@ -4,7 +4,7 @@ import { statusParts, statusVerdict, toError } from '@troupe/core/internal'
 import type { DrillContext } from './events.ts'
 import type { Instance } from './instance.ts'
 import type { Platform } from './platform.ts'
-import type { DrillReport, Evidence } from './report.ts'
+import type { DrillReport } from './report.ts'
 import { PROGRESS_DEADLINE_MS, type Request } from './traffic.ts'
 
 const STATUS_EVERY_MS = 10_000
@@ -19,7 +19,7 @@ export async function countLost<App>({
   platform,
   traffic,
   options,
-}: DrillContext<App>): Promise<Pick<Evidence, 'lost' | 'unreadable'>> {
+}: DrillContext<App>): Promise<{ readonly lost: number | null; readonly unreadable?: string }> {
   const { countLost: count } = options
   if (count === undefined) return { lost: null }
   const answered = (requests: readonly Request[]): readonly number[] =>

@@ -48,7 +48,7 @@ for (const [event, expected] of Object.entries(STORIES))
     }
     const report = await drill(event, cluster({ nodes: 2, onStart, countLost }))
     t.is(log.slice(2).join(' '), expected)
-    t.deepEqual([report.overBudget, report.warnings], [{}, {}])
+    t.deepEqual(report.overBudget, {})
   })
 
 test.serial('a rollback names the stage that misses its budget', async (t) => {
@@ -107,34 +107,30 @@ test.serial('a full restart may fail requests until all nodes are ready, and los
   t.true((await drill('full-restart', cluster({ onStart: coldFor(20_000), request }))).overBudget.failed > 10)
 })
 
-test.serial('SIGTERM kills a process without a handler in a strict drill, and is otherwise a warning', async (t) => {
+test.serial('SIGTERM kills a process without a handler', async (t) => {
   const killed = /^SIGTERM kills n1, .*stopOnSignals/
   for (const [event, system] of [
-    ['rolling-restart', { defaults: '0.5' }],
+    ['rolling-restart', {}],
     ['rolling-restart', { stopOnSignals: ['SIGINT'] }],
     ['rollback', {}],
   ]) {
     const report = await drill(event, cluster({ system, perSecond: 9 }))
     t.regex(report.overBudget.killed, killed)
     t.true(report.failures['process-ended'] > 0)
-    t.deepEqual(report.warnings, {})
   }
-  const lenient = await drill('rolling-restart', cluster({ system: { defaults: '0.4' }, perSecond: 9 }))
-  t.deepEqual([lenient.failed, lenient.overBudget], [0, {}])
-  t.regex(lenient.warnings.killed, killed)
 })
 
-test.serial("a strict drill runs a program's own handler of SIGTERM, and kills one that hangs", async (t) => {
+test.serial("a drill runs a program's own handler of SIGTERM, and kills one that hangs", async (t) => {
   const handledBy = (stop) => {
     const onStart = (node) => node.runtime.signals.onSignal(['SIGTERM'], () => stop(node).then(() => 0))
-    return drill('rolling-restart', cluster({ system: { defaults: '0.5' }, onStart }))
+    return drill('rolling-restart', cluster({ system: {}, onStart }))
   }
   t.deepEqual((await handledBy(({ system }) => system.stop())).overBudget, {})
   t.regex((await handledBy(() => new Promise(() => {}))).overBudget.killed, /^n1 .* within 75 s/)
 })
 
-test.serial('a restart takes 10 s in a strict drill, otherwise 3 s, or restartMs', async (t) => {
-  const downSeconds = async (event, defaults, options) => {
+test.serial('a restart takes 10 s, or restartMs', async (t) => {
+  const downSeconds = async (event, options) => {
     const times = []
     const onStart = (node) => {
       if (node.name !== 'n1') return
@@ -142,43 +138,36 @@ test.serial('a restart takes 10 s in a strict drill, otherwise 3 s, or restartMs
       node.system.onStop('connections-closed', 'log', () => void times.push(node.system.clock.wall()))
     }
     const batch = { size: 1, inFlight: 1, request: async ({ system }) => void system.stop() }
-    await drill(event, cluster({ system: { defaults, stopOnSignals: true }, onStart, batch, ...options }))
+    await drill(event, cluster({ onStart, batch, ...options }))
     // The platform notices an exit within a second.
     return Math.floor((times[2] - times[1] - 1) / 1_000)
   }
   for (const event of ['rolling-restart', 'batch']) {
-    t.is(await downSeconds(event, '0.4'), 3)
-    t.is(await downSeconds(event, '0.5'), 10)
-    t.is(await downSeconds(event, '0.4', { restartMs: 40_000 }), 40)
+    t.is(await downSeconds(event), 10)
+    t.is(await downSeconds(event, { restartMs: 40_000 }), 40)
   }
   await t.throwsAsync(drill('crash', cluster({ restartMs: 0 })), { message: /restartMs/ })
 })
 
-test.serial('a fault that remains needs an operator in a strict drill, and is otherwise a warning', async (t) => {
+test.serial('a fault that remains needs an operator', async (t) => {
   const onStart = withStatus(({ name }) => (name === 'n2' ? [STUCK] : []))
   const operator = 'runs-blocked: a run is blocked (retry it)'
-  const crash = (defaults) => drill('crash', cluster({ system: { defaults }, onStart }))
-  t.deepEqual((await crash('0.5')).overBudget, { operator })
-  const lenient = await crash('0.4')
-  t.deepEqual([lenient.overBudget, lenient.warnings], [{}, { operator }])
+  t.deepEqual((await drill('crash', cluster({ onStart }))).overBudget, { operator })
 })
 
 test.serial('a drill waits for a fault that ends by itself, but not for one that returns', async (t) => {
   const verdict = async (isFaulty) => {
     let reads = 0
     const onStart = withStatus(() => (isFaulty(reads++) ? [STUCK] : []))
-    return Object.keys(
-      (await drill('pause', cluster({ nodes: 1, system: { defaults: '0.5' }, onStart, mayFail: () => true })))
-        .overBudget,
-    )
+    return Object.keys((await drill('pause', cluster({ nodes: 1, onStart, mayFail: () => true }))).overBudget)
   }
   t.deepEqual(await verdict((reads) => reads < 30), [])
   t.deepEqual(await verdict((reads) => reads % 2 === 0), ['operator'])
 })
 
-test.serial('a strict drill does not pass if it cannot read the status of a part', async (t) => {
+test.serial('a drill does not pass if it cannot read the status of a part', async (t) => {
   const onStart = ({ system }) => system.extension(statusParts).add({ kind: 'index', name: 'a', read() {} })
   t.regex((await drill('canary', cluster({ onStart }))).overBudget.unreadable, /call appearInConsole/)
-  t.regex((await drill('crash', cluster({ onStart }))).warnings.unreadable, /call appearInConsole/)
+  t.regex((await drill('crash', cluster({ onStart }))).overBudget.unreadable, /call appearInConsole/)
   t.regex((await drill('canary', cluster({ onStart: withStatus(fail) }))).overBudget.unreadable, /status.*broken/)
 })

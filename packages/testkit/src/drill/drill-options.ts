@@ -12,10 +12,9 @@ const MAX_RESTART_MS = 300_000
 /** An event of an ordinary day. */
 export type DrillEvent = (typeof PLANNED)[number] | (typeof UNPLANNED)[number]
 
-/** An event that takes a program to its next version and back, or stops all nodes. Its drill is strict, whatever the `defaults`. */
+/** An event that takes a program to its next version and back, or stops all nodes. */
 export type DeploymentEvent = (typeof DEPLOYMENTS)[number]
 
-/** Programs list all values of `DrillEvent` in a `Record`, so that type cannot grow. */
 export type AnyEvent = DrillEvent | DeploymentEvent
 
 /** A cluster and its load. `App` is the result of `start` on one node, such as the handles that its HTTP routes would use. */
@@ -34,7 +33,7 @@ export interface DrillOptions<App> {
   prepare?(app: App): Promise<unknown>
   /** The bandwidth of each link. Lower it until the data take as long to copy as in production. Default: unlimited. */
   readonly bytesPerSecond?: number
-  /** The time from the exit of a process to the start of the next one. Default 10,000 in a strict drill, and otherwise 3,000. */
+  /** The time from the exit of a process to the start of the next one. Default 10,000. */
   readonly restartMs?: number
   /** The program's own check of readiness, in addition to those of `/readyz`. */
   isReady?(app: App): boolean | Promise<boolean>
@@ -64,10 +63,6 @@ export interface DrillOptions<App> {
 }
 
 export const EVENTS: readonly AnyEvent[] = [...PLANNED, ...UNPLANNED, ...DEPLOYMENTS]
-
-export function isDeployment(event: AnyEvent): event is DeploymentEvent {
-  return DEPLOYMENTS.some((one) => one === event)
-}
 
 /** The option without which an event cannot happen. */
 export const NEEDS: Readonly<Partial<Record<AnyEvent, 'capacity' | 'batch' | 'slowDatabase'>>> = {

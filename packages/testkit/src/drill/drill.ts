@@ -1,10 +1,10 @@
 import { toError } from '@troupe/core/internal'
 import { callAny, countLost, remainingFaults } from './audit.ts'
 import { DrillError } from './drill-error.ts'
-import { checkDrill, type DeploymentEvent, type DrillEvent, type DrillOptions, isDeployment } from './drill-options.ts'
+import { checkDrill, type DeploymentEvent, type DrillEvent, type DrillOptions } from './drill-options.ts'
 import { type DrillContext, type Script, type Stage, stagesOf } from './events.ts'
 import { Platform } from './platform.ts'
-import { countByReason, type DrillReport, longestWaitMs, overBudget, withStage } from './report.ts'
+import { countByReason, type DrillReport, type Evidence, longestWaitMs, overBudget, withStage } from './report.ts'
 import { PROGRESS_DEADLINE_MS, type Request, Traffic } from './traffic.ts'
 
 /** Shards may have to split and move before they carry the usual load. */
@@ -45,16 +45,12 @@ export async function drill<App>(
   options: DrillOptions<App>,
 ): Promise<DrillReport> {
   checkDrill(event, options)
-  return runStages(event, stagesOf(event), options)
+  return runStages(stagesOf(event), options)
 }
 
 /** Ends after the first stage that needs an operator. */
-export async function runStages<App>(
-  event: DrillEvent | DeploymentEvent,
-  stages: readonly Stage[],
-  options: DrillOptions<App>,
-): Promise<DrillReport> {
-  const platform = new Platform(options, isDeployment(event))
+export async function runStages<App>(stages: readonly Stage[], options: DrillOptions<App>): Promise<DrillReport> {
+  const platform = new Platform(options)
   const traffic = new Traffic(platform, options)
   await deploy(platform, options)
   const baseline = await measureBaseline(platform, traffic)
@@ -108,21 +104,22 @@ async function runStage<App>(
   platform.setLinksLimited(false)
   const audited = await countLost(context)
   const { needlessSteps, repeatedSteps } = work
-  const status = await remainingFaults(platform, platform.isStrict && problems.length === 0)
+  const status = await remainingFaults(platform, problems.length === 0)
   platform.setLinksLimited(true)
 
   // Later defects are probably consequences of the first one.
-  const failure = platform.defects.find(({ isTolerated }) => !isTolerated)?.text
-  const faults = [platform.defects.find(({ isTolerated }) => isTolerated)?.text, status.operator].filter(Boolean)
-  const findings = {
-    ...(platform.killed !== null && { killed: platform.killed }),
-    ...status,
-    ...(faults.length > 0 && { operator: faults.join('; ') }),
+  const [defect] = platform.defects
+  const evidence: Evidence = {
+    result,
+    startMs,
+    failed,
+    lost: audited.lost,
+    unreadable: audited.unreadable ?? status.unreadable,
+    killed: platform.killed,
+    needlessSteps,
+    recoveryMs: answersMs - endMs,
+    problems: [...problems, defect?.text, status.operator].filter((problem) => problem !== undefined),
   }
-  const [strict, warnings] = platform.isStrict ? [findings, {}] : [{}, findings]
-  const recoveryMs = answersMs - endMs
-  const unsolved = failure === undefined ? problems : [...problems, failure]
-  const evidence = { ...audited, result, startMs, failed, needlessSteps, recoveryMs, problems: unsolved, strict }
   return {
     requests: requests.length,
     failed: failed.length,
@@ -136,7 +133,6 @@ async function runStage<App>(
     normalAfterMs: Math.round(Math.max(readyMs, answersMs) - startMs - quietMs),
     capacityShare: result.kind === 'overload' ? result.capacityShare : null,
     overBudget: overBudget(evidence, options.mayFail),
-    warnings,
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Defect } from '@troupe/core/hooks/internal'
-import { defects, internalsOf, toError } from '@troupe/core/internal'
+import { defects, toError } from '@troupe/core/internal'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import { World } from '../simulation/world.ts'
@@ -12,8 +12,6 @@ const PROBE_EVERY_MS = 1_000
 const QUIET_PROBE_EVERY_MS = 10_000
 /** The default of `restartMs`: a platform schedules a container and attaches its disk, and Node loads the program. */
 const RESTART_MS = 10_000
-/** The same unless the drill is strict. */
-const LENIENT_RESTART_MS = 3_000
 /** A process is killed this long after it was told to stop, as in the manual's file for Kubernetes. */
 const GRACE_MS = 75_000
 const DISK_BYTES = 1e12
@@ -34,22 +32,21 @@ interface Slot<App> {
 export class Platform<App> {
   readonly world: World
   readonly work: WorkLog
+  readonly restartMs: number
   /** The defects that any node has found since the start. */
   readonly defects: Defect[] = []
   /** The bytes that each node has sent to the others. */
   readonly sentBytes: Map<string, number> = new Map()
   isQuiet = false
-  /** Whether the drill is strict: from its start, or from the first node with strict `defaults`. */
-  isStrict: boolean
-  /** Describes the first process that a stop has killed, or would kill in a strict drill. */
+  /** Describes the first process that a stop has killed. */
   killed: string | null = null
   readonly #options: DrillOptions<App>
   readonly #slots = new Map<string, Slot<App>>()
   #added = 0
 
-  constructor(options: DrillOptions<App>, isStrict: boolean) {
+  constructor(options: DrillOptions<App>) {
     this.#options = options
-    this.isStrict = isStrict
+    this.restartMs = options.restartMs ?? RESTART_MS
     this.world = new World({
       seed: options.seed ?? 1,
       // A random order of actors would change the latencies.
@@ -61,10 +58,6 @@ export class Platform<App> {
     })
     this.work = new WorkLog(this.world)
     this.#probe()
-  }
-
-  get restartMs(): number {
-    return this.#options.restartMs ?? (this.isStrict ? RESTART_MS : LENIENT_RESTART_MS)
   }
 
   /** The machines, from the oldest. */
@@ -116,7 +109,7 @@ export class Platform<App> {
     void this.world.boot(name, version)
   }
 
-  /** Stops a node with SIGTERM. Unless the drill is strict, it stops the node's system instead. Resolves when the process has ended. */
+  /** Stops a node with SIGTERM. Resolves when the process has ended. */
   async stop(name: string): Promise<void> {
     const { world } = this
     const { process, instance } = this.#slots.get(name)!
@@ -124,8 +117,7 @@ export class Platform<App> {
     if (instance?.hasExited === false && !world.handlesTerminate(name))
       this.killed ??= `SIGTERM kills ${name}, which has no handler for it; pass "stopOnSignals: true" to createSystem, as startNode does`
 
-    const ended = this.isStrict ? world.terminate(name) : world.stop(name)
-    await Promise.race([ended, world.sleep(GRACE_MS)])
+    await Promise.race([world.terminate(name), world.sleep(GRACE_MS)])
     if (world.nodes.has(name))
       this.killed ??= `${name} is killed, because it has not stopped within ${GRACE_MS / 1_000} s; shorten its stop`
     this.kill(name)
@@ -157,8 +149,6 @@ export class Platform<App> {
       slot.instance = new Instance(this.world, node, app, this.#options.isReady)
       slot.error = null
       node.system.extension(defects).report = (defect) => void this.defects.push(defect)
-      this.isStrict ||= internalsOf(node.system).defaults.strictDrills
-      this.world.setRestartMs(this.restartMs)
     } catch (thrown) {
       slot.error = toError(thrown)
       node.exit(slot.error.message)

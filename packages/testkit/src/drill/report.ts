@@ -47,8 +47,6 @@ export interface DrillReport {
     /** The first stage of a rollback or a canary that has missed its budget. */
     readonly stage?: StageName
   }
-  /** The problems that `defaults: '0.5'` would add to `overBudget`. It is empty in a strict drill. */
-  readonly warnings: Pick<DrillReport['overBudget'], 'killed' | 'operator' | 'unreadable'>
 }
 
 /** The observations by which an event is judged. */
@@ -57,19 +55,17 @@ export interface Evidence {
   readonly startMs: number
   readonly failed: readonly Request[]
   readonly lost: number | null
-  readonly unreadable?: string
+  readonly unreadable: string | undefined
+  readonly killed: string | null
   readonly needlessSteps: number
   /** `Infinity` if the answers never became normal, which is one of the `problems`. */
   readonly recoveryMs: number
   readonly problems: readonly string[]
-  /** Empty unless the drill is strict. */
-  readonly strict: DrillReport['warnings']
 }
 
 /** Applies the budget of a planned or an unplanned event. */
 export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['mayFail']): DrillReport['overBudget'] {
-  const { result, startMs, lost, unreadable, needlessSteps, recoveryMs, strict } = evidence
-  const problems = [...evidence.problems, ...(strict.operator === undefined ? [] : [strict.operator])]
+  const { result, startMs, lost, unreadable, killed, needlessSteps, recoveryMs, problems } = evidence
   const isExcused = ({ index, node, sentMs }: Request): boolean => {
     if (result.kind === 'outage') return sentMs < result.untilMs
     if (result.kind !== 'fault') return result.kind === 'overload'
@@ -80,7 +76,7 @@ export function overBudget(evidence: Evidence, mayFail: DrillOptions<unknown>['m
   const failed = evidence.failed.filter((request) => !isExcused(request)).length
   const isLate = result.kind !== 'planned' && recoveryMs > MAX_RECOVERY_MS && Number.isFinite(recoveryMs)
   return {
-    ...strict,
+    ...(killed !== null && { killed }),
     ...(failed > 0 && { failed }),
     ...(lost !== null && lost > 0 && { lost }),
     ...(unreadable !== undefined && { unreadable }),

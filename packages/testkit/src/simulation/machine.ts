@@ -1,12 +1,4 @@
-import {
-  type Clock,
-  type DefaultsRelease,
-  DiskFailedError,
-  DiskFullError,
-  type LogSink,
-  type Random,
-  type Signals,
-} from '@troupe/core'
+import { type Clock, DiskFailedError, DiskFullError, type LogSink, type Random, type Signals } from '@troupe/core'
 import type { SimulatedNetwork } from '@troupe/transport-memory/simulated'
 import type { Mistake } from '../nemesis/fault-options.ts'
 import type { SimulatedDisk } from './disk/simulated-disk.ts'
@@ -26,11 +18,10 @@ export interface MachineContext {
   readonly trace: Trace
   readonly network: SimulatedNetwork
   readonly random: Random
-  readonly defaults: DefaultsRelease | undefined
   /** Whether the order of events at one instant is random. */
   readonly explores: boolean
   /** Delay before a process that has exited is started again, in ms; undefined: never. */
-  restartMs: number | undefined
+  readonly restartMs: number | undefined
   /** Returns the addresses of all other nodes of the cluster. */
   others(name: string): readonly string[]
   /** Runs a task after a delay, even if the machine has crashed by then. */
@@ -247,7 +238,6 @@ export class Machine {
       disk,
       random: random.stream('program'),
       version: this.#version,
-      defaults: this.#context.defaults,
       incarnation: this.#incarnation,
       mistake: this.mistake,
       record: (f, value) => this.#context.recorded(this.name, f, value),

@@ -1,6 +1,5 @@
-import { checkOptions, type DefaultsRelease, InvalidOptionError, is } from '@troupe/core'
+import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
-import { isDefaultsRelease } from '@troupe/core/hooks/internal'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
 import type { Checker } from '../checkers/checker.ts'
 import type { HistoryEvent } from '../checkers/history.ts'
@@ -19,11 +18,6 @@ export interface Scenario {
    * Number of nodes, which are called n1, n2, ...; or a range from which the seed chooses; or their names. Default 3.
    */
   readonly nodes?: number | readonly string[] | NodeRange
-  /**
-   * Values of the option `defaults`, from which the seed chooses one for `node.createSystem`. Undefined stands for a system without
-   * that option. The choice affects no other draw of the seed. Default `[undefined]`.
-   */
-  readonly defaults?: readonly (DefaultsRelease | undefined)[]
   /** Duration of the phase in which faults occur and clients work, in virtual ms. Default 30,000. */
   readonly durationMs?: number
   /** Maximum time to converge after all faults are healed, and then for `settle`, in virtual ms. Default 30,000. */
@@ -122,7 +116,6 @@ export function scenario(options: Scenario): Scenario {
   checkOptions('scenario', options, {
     name: is.string,
     nodes: checkNodes,
-    defaults: checkDefaults,
     durationMs: is.integer(1),
     convergeMs: is.integer(1),
     start: is.function,
@@ -174,12 +167,6 @@ function checkNodes(value: unknown): string | null {
   }
   const { min, max } = (value ?? {}) as Partial<Record<string, unknown>>
   return is.integer(1)(min) === null && is.integer(Number(min))(max) === null ? null : expected
-}
-
-function checkDefaults(value: unknown): string | null {
-  const isChoice = (each: unknown): boolean => each === undefined || isDefaultsRelease(each) === null
-  if (Array.isArray(value) && value.length > 0 && value.every(isChoice)) return null
-  return "a list of values of the option defaults, such as ['0.3'] or [undefined, '0.3']"
 }
 
 function checkCheckers(value: unknown): string | null {

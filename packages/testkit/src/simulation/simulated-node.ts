@@ -1,14 +1,4 @@
-import type {
-  ActorSystem,
-  Clock,
-  CreateSystemOptions,
-  DefaultsRelease,
-  Disk,
-  LogSink,
-  Random,
-  Runtime,
-  Transport,
-} from '@troupe/core'
+import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
 import { is, requireOptions } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { createSystemSpeaking, DIALECT, type Dialect, type WorkAtHand, workAtHand } from '@troupe/core/testing'
@@ -25,7 +15,6 @@ export interface NodeParts {
   readonly disk: Disk
   readonly random: Random
   readonly version: string
-  readonly defaults?: DefaultsRelease | undefined
   readonly incarnation: number
   readonly mistake: Mistake | null
   readonly log: LogSink
@@ -50,8 +39,6 @@ export class SimulatedNode {
   readonly random: Random
   /** Version of the last upgrade; `1` before the first. */
   readonly version: string
-  /** The option `defaults` of this run, which `createSystem` presets. */
-  readonly defaults: DefaultsRelease | undefined
   /** Number of starts of the node, including this one. */
   readonly incarnation: number
   /** The fault of the operator that this process was started with. With `wrong-options` the program has to choose some. */
@@ -72,7 +59,6 @@ export class SimulatedNode {
     this.disk = parts.disk
     this.random = parts.random
     this.version = parts.version
-    this.defaults = parts.defaults
     this.incarnation = parts.incarnation
     this.mistake = parts.mistake
     this.#log = parts.log
@@ -83,7 +69,7 @@ export class SimulatedNode {
   }
 
   /**
-   * Creates a system on this node: `createSystem` of core with `name`, `runtime`, `transport`, `log`, `defaults` and `messages:
+   * Creates a system on this node: `createSystem` of core with `name`, `runtime`, `transport`, `log` and `messages:
    * 'encoded'` preset. Its log goes to the trace of the run.
    *
    * @param dialect version of the wire protocol, for clusters of several versions. Default: the current one
@@ -95,7 +81,6 @@ export class SimulatedNode {
       transport: this.transport,
       messages: 'encoded',
       log: this.#log,
-      ...(this.defaults !== undefined && { defaults: this.defaults }),
       ...options,
     }
     this.#system = await createSystemSpeaking(filled, dialect)

@@ -67,7 +67,6 @@ export class Simulation {
     this.#nodes = nodeNames(this.#random, scenario, options.nodes)
     this.#network = this.#messageFaults.without(scenario.network ?? drawnLinks(this.#random, scenario))
     const atlas = new DiskAtlas({ nodes: this.#nodes })
-    const defaults = scenario.defaults?.[this.#random.stream('defaults').below(scenario.defaults.length)]
     this.#world = new World({
       seed,
       mode,
@@ -81,7 +80,6 @@ export class Simulation {
       },
       atlas,
       restartMs: RESTART_MS,
-      ...(defaults === undefined ? {} : { defaults }),
       ...(turnLimitMs === undefined ? {} : { turnLimitMs }),
       ...(runLimitMs === undefined ? {} : { runLimitMs }),
       ...(REPEAT in options && { [REPEAT]: options[REPEAT] }),

@@ -1,5 +1,4 @@
-import { checkOptions, type DefaultsRelease, is } from '@troupe/core'
-import { isDefaultsRelease } from '@troupe/core/hooks/internal'
+import { checkOptions, is } from '@troupe/core'
 import type { LinkModel, MessageFault, NetworkEvent } from '@troupe/transport-memory/simulated'
 import type { DiskAtlas } from './disk/disk-atlas.ts'
 import type { DiskModel } from './disk/disk-model.ts'
@@ -14,8 +13,6 @@ export interface WorldOptions {
    * `fifo`: all happens in the order in which it became due. Default `explore`.
    */
   readonly mode?: 'fifo' | 'explore'
-  /** The option `defaults` of each system that does not set its own. Default: none. */
-  readonly defaults?: DefaultsRelease
   /** Model of the links. */
   readonly network?: LinkModel
   /** Returns the fault of the n-th frame from one machine to another. */
@@ -53,7 +50,6 @@ export function checkWorldOptions(options: WorldOptions): void {
   checkOptions('World', options, {
     seed: (value) => (typeof value === 'number' ? is.integer(0)(value) : is.string(value)),
     mode: is.oneOf('fifo', 'explore'),
-    defaults: isDefaultsRelease,
     network: is.object,
     messageFaults: is.function,
     observe: is.function,

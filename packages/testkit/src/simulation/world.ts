@@ -86,7 +86,6 @@ export class World {
       random: this.random,
       explores: mode === 'explore',
       restartMs,
-      defaults: options.defaults,
       others: (name) => this.#others(name),
       recorded: (node, f, value) => {
         const event: HistoryEvent = { process: `${node}:notes`, type: 'info', f, value, at: this.nowMs }
@@ -174,11 +173,6 @@ export class World {
   /** Whether the process of a machine has a handler of SIGTERM. @internal */
   handlesTerminate(name: string): boolean {
     return this.#machine(name).handlesTerminate
-  }
-
-  /** Changes the option `restartMs`. @internal */
-  setRestartMs(restartMs: number): void {
-    this.#machineContext.restartMs = restartMs
   }
 
   /** Wipes a machine, and leaves it out of the `others` of later starts. @internal */
