@@ -230,6 +230,9 @@ importers:
       memjs:
         specifier: ^1.3.0
         version: 1.3.2
+      mrmime:
+        specifier: ^2.0.1
+        version: 2.0.1
       nanoid:
         specifier: ^6.0.2
         version: 6.0.2
@@ -243,7 +246,7 @@ importers:
         specifier: ^18.0.0 || ^19.0.0
         version: 19.3.1
       redis:
-        specifier: ^4.6.0 || ^5.0.0 || ^6.0.0
+        specifier: ^5.0.0 || ^6.0.0
         version: 6.4.0(@opentelemetry/api@1.10.0)
       rxjs:
         specifier: ^7.8.2
@@ -525,9 +528,6 @@ importers:
       edn-data:
         specifier: ^1.3.1
         version: 1.3.1
-      lossless-json:
-        specifier: ^4.3.4
-        version: 4.3.4
     devDependencies:
       '@ai-sdk/provider':
         specifier: 4.0.44
@@ -743,6 +743,9 @@ importers:
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
+      mrmime:
+        specifier: ^2.0.1
+        version: 2.0.1
       saxes:
         specifier: ^6.0.0
         version: 6.0.0
@@ -3567,6 +3570,10 @@ packages:
   mri@1.2.0:
     resolution: {integrity: sha512-tzzskb3bG8LvYGFF/mDTpq3jpI6Q9wc3LEmBaghu+DdCssd1FakN7Bc0hVNmEyGq1bq3RgfkCb3cmQLpNPOroA==}
     engines: {node: '>=4'}
+
+  mrmime@2.0.1:
+    resolution: {integrity: sha512-Y3wQdFg2Va6etvQ5I82yUhGdsKrcYox6p7FfL1LbK2J4V01F9TGlepTIhnK24t7koZibmg82KGglhA1XK5IsLQ==}
+    engines: {node: '>=10'}
 
   ms@2.1.3:
     resolution: {integrity: sha512-6FlzubTLZG3J2a/NVCAleEhjzq5oxgHyaCU9yYXvcLsvoVaHJq/s5xXI6/XXP6tz7R9xAOtHnSO/tXtF3WRTlA==}
@@ -6891,6 +6898,8 @@ snapshots:
   moo@0.5.3: {}
 
   mri@1.2.0: {}
+
+  mrmime@2.0.1: {}
 
   ms@2.1.3: {}
 

@@ -3,7 +3,6 @@ import type { ClusterView, KeyspaceView } from '@troupe/console'
 import { counted, keyspacesOf, replicaGroupsOf } from '@troupe/console/internal'
 import type { CompactionReport, DeletionReport } from '@troupe/data'
 import type { ReplicaGroupStatus } from '@troupe/data/internal'
-import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
 import { pathOf } from './actors.ts'
@@ -99,7 +98,9 @@ export function payloadOf(json: string | undefined): unknown {
     throw new CommandError('The payload is not valid UTF-8. Convert it, or use \\uXXXX escapes.', CALLED_WRONGLY)
   try {
     // `trim` removes the byte-order mark of an argument that comes from a file.
-    return parse(json.trim(), null, { parseNumber: exactNumber })
+    return JSON.parse(json.trim(), (_name, value: unknown, context?: { source?: string }) =>
+      typeof value === 'number' ? exactNumber(context!.source!) : value,
+    )
   } catch (error) {
     if (error instanceof CommandError) throw error
     const hint = `A string needs double quotes inside the shell's quotes: '"tea"'.`
@@ -110,7 +111,7 @@ export function payloadOf(json: string | undefined): unknown {
 /** @throws {CommandError} if the actor would get another integer than the typed one, or null */
 function exactNumber(digits: string): number {
   const number = Number(digits)
-  if (isInteger(digits) ? Number.isSafeInteger(number) || String(number) === digits : Number.isFinite(number))
+  if (/^-?\d+$/.test(digits) ? Number.isSafeInteger(number) || String(number) === digits : Number.isFinite(number))
     return number
   throw new CommandError(
     `The payload contains ${digits}, which a JavaScript number would round to ${number}. Send it as a string.`,

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HistoryError } from '@troupe/testkit'
-import { stringify } from 'lossless-json'
 import { checkHistory, describe, type HistoryOptions } from '../histories/check-history.ts'
+import { exactJson } from '../histories/edn.ts'
 import { simulateScenario } from '../simulation/explore.ts'
 import { checkValue, SIMULATION_FORMS, type SimulationOptions, simulationOptions } from '../simulation/options.ts'
 import { INTERRUPTED, type Printer, quoted, UsageError } from '../simulation/printer.ts'
@@ -45,7 +45,7 @@ export function check(
   return outcome(async () => {
     const checked = checkHistory(resolve(terminal.folder, file), options)
     const { result, ...rest } = checked
-    terminal.out(json ? stringify({ ...result, ...rest })! : describe(checked))
+    terminal.out(json ? exactJson({ ...result, ...rest }) : describe(checked))
     return result.verdict === 'ok' ? DONE : FAILED
   })
 }

@@ -1,6 +1,5 @@
 import { HistoryError } from '@troupe/testkit'
 import { parseEDNString } from 'edn-data'
-import { stringify } from 'lossless-json'
 
 /** A value of an EDN text. */
 export interface EdnValue {
@@ -169,13 +168,20 @@ function converted(value: Parsed): unknown {
 
 /** Equal sets become equal arrays. */
 function sorted(elements: readonly unknown[]): unknown[] {
-  const named = elements.map((element) => ({ element, name: stringify(element)! }))
+  const named = elements.map((element) => ({ element, name: exactJson(element) }))
   return named.sort((a, b) => (a.name < b.name ? -1 : 1)).map(({ element }) => element)
 }
 
 /** A string as it is, and any other value as JSON. */
 export function nameOf(value: unknown): string {
-  return typeof value === 'string' ? value : stringify(value)!
+  return typeof value === 'string' ? value : exactJson(value)
+}
+
+/** Encodes JSON in which a bigint is a number with all its digits. */
+export function exactJson(value: unknown): string {
+  return JSON.stringify(value, (_name, inner: unknown) =>
+    typeof inner === 'bigint' ? JSON.rawJSON(`${inner}`) : inner,
+  )
 }
 
 function invalid(line: number, problem: string, options?: ErrorOptions): HistoryError {

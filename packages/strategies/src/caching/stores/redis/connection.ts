@@ -35,8 +35,8 @@ export interface NodeCluster {
   nodeClient(node: unknown): NodeClient | Promise<NodeClient>
 }
 
-/** Asks node-redis for bytes, with the options of version 4 and of version 5, where 36 is `$`, the type of the reply. */
-const AS_BYTES = { returnBuffers: true, typeMapping: { 36: Buffer } }
+/** Asks node-redis for bytes. 36 is `$`, the type of the reply. */
+const AS_BYTES = { typeMapping: { 36: Buffer } }
 
 /** The number of arguments that are keys, if that is not one. */
 const KEY_COUNTS: Readonly<Record<string, number>> = { SCAN: 0, MGET: Infinity, DEL: Infinity, UNLINK: Infinity }
