@@ -196,7 +196,7 @@ slowTest(
     ] as const) {
       const requests = times(50_000, 200_000)
       const farm = { callers, slowNodes, requests, seed: 1, linkMs: 0.1 }
-      const { latenciesMs, probes, turnedDown } = runFarm(farm, (random) => new LeastLoaded(random))
+      const { latenciesMs, probes, turnedDown } = runFarm(farm, () => new LeastLoaded())
 
       const p99Ms = latenciesMs[0.99 * requests]!
       t.true(p99Ms < barMs * 1.05, `${p99Ms} ms with ${callers} callers and ${slowNodes} slow nodes`)
@@ -211,7 +211,7 @@ slowTest('real actors over links with a slow node gain as much by reported load 
     const latenciesMs = await runActors(farm, strategyOf)
     return latenciesMs[Math.floor(0.99 * latenciesMs.length)]!
   }
-  const informed = await p99Ms((random) => new LeastLoaded(random))
+  const informed = await p99Ms(() => new LeastLoaded())
   const alone = await p99Ms(() => new LeastConnections())
 
   t.true(informed < 0.7 * alone, `${informed} and ${alone} ms`)

@@ -83,7 +83,9 @@ class Run {
     })
     this.#everyMs = 1 / (LOAD * nodes.reduce((perMs, { meanMs }) => perMs + 1 / meanMs, 0))
     this.#callers = Array.from({ length: farm.callers }, (_, i) => {
-      const strategy = strategyOf(this.#random.stream(`caller ${i}`), nodes)
+      const random = this.#random.stream(`caller ${i}`)
+      const strategy = strategyOf(random, nodes)
+      strategy.useRandom?.(random)
       const targets = nodes.map((node) => new Seen(node))
       strategy.members?.(targets)
       return { strategy, targets }

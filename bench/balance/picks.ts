@@ -22,20 +22,21 @@ const random = new SeededRandom(1)
 const STRATEGIES: readonly BalancingStrategy[] = [
   new RoundRobin(),
   new Weighted(),
-  new RandomChoice(random),
-  new RandomChoice(random, { weighted: true }),
+  new RandomChoice(),
+  new RandomChoice({ weighted: true }),
   new LeastConnections(),
-  new TwoChoices(random),
-  new LeastRequest(random),
-  new PeakEwma(random),
-  new Prequal(random),
-  new LeastLoaded(random),
+  new TwoChoices(),
+  new LeastRequest(),
+  new PeakEwma(),
+  new Prequal(),
+  new LeastLoaded(),
   new HashBalancing(),
   new RingHash(),
   new BoundedRingHash(),
   new Maglev(),
   new JumpHash(),
 ]
+for (const strategy of STRATEGIES) strategy.useRandom?.(random)
 const ROUNDS = 7
 
 /**

@@ -18,15 +18,15 @@ import type { Node } from './farm.ts'
 export type Policy = (random: Random, nodes: readonly Node[]) => BalancingStrategy
 
 export const POLICIES: Readonly<Record<string, Policy>> = {
-  random: (random) => new RandomChoice(random),
-  'round-robin': (random) => new RoundRobin(random),
-  weighted: (random) => new Weighted(random),
+  random: () => new RandomChoice(),
+  'round-robin': () => new RoundRobin({ randomStart: true }),
+  weighted: () => new Weighted({ randomStart: true }),
   'least-connections': () => new LeastConnections(),
-  'two-choices': (random) => new TwoChoices(random),
-  'least-request': (random) => new LeastRequest(random),
-  'peak-ewma': (random) => new PeakEwma(random),
-  prequal: (random) => new Prequal(random),
-  'least-loaded': (random) => new LeastLoaded(random),
+  'two-choices': () => new TwoChoices(),
+  'least-request': () => new LeastRequest(),
+  'peak-ewma': () => new PeakEwma(),
+  prequal: () => new Prequal(),
+  'least-loaded': () => new LeastLoaded(),
   'true least loaded': (random, nodes) => new Omniscient(random, nodes),
 }
 

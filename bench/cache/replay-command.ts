@@ -1,8 +1,7 @@
-import { evictionPolicies } from '@troupe/strategies/caching'
-import { misses, type Replayed } from './replay.ts'
+import { EVICTION, misses, type Replayed } from './replay.ts'
 import { readTrace } from './trace.ts'
 
-const POLICIES = ['default', 'min', ...Object.keys(evictionPolicies)] as Replayed[]
+const POLICIES = ['default', 'min', ...Object.keys(EVICTION)] as Replayed[]
 
 const USAGE = `usage: npm run cache:replay -- --policy NAME --capacity N FILE
 

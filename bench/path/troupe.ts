@@ -1,6 +1,6 @@
 import { type ActorSystem, actor, createSystem, protocol, type Ref } from '@troupe/core'
 import { balancer, node, RoundRobin } from '@troupe/strategies/balancing'
-import { cache, MemoryStore } from '@troupe/strategies/caching'
+import { cache, Lru, MemoryStore } from '@troupe/strategies/caching'
 import { webSocketTransport } from '@troupe/transport-ws'
 import {
   CACHED_ORDERS,
@@ -70,7 +70,7 @@ async function caller(ports: Ports, names: readonly string[]): Promise<Requests>
   const targets = await Promise.all(names.map((name) => system.find(protocol<Orders>(name))))
   const nodes = system.spawn(balancer({ strategy: new RoundRobin(), targets }))
   const orders = system.spawn(
-    cache<Order>(new MemoryStore({ policy: 'lru', maxEntries: CACHED_ORDERS }), {
+    cache<Order>(new MemoryStore({ policy: new Lru(), maxEntries: CACHED_ORDERS }), {
       load: (id) => nodes.ask('query', id),
       save: (_, order) => nodes.ask('write', order!),
     }),

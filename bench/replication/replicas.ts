@@ -1,10 +1,16 @@
 import { join } from 'node:path'
+import { freePort } from '@troupe/test-tools/free-port'
+import { TcpProxy } from '@troupe/test-tools/tcp-proxy'
 import { type Bench, type Report, type RunOptions, rotated, samplesReport } from '../bench.ts'
 import { bundle } from '../bundle.ts'
-import { answerOf, start } from './processes.ts'
-import type { Figures, Workload } from './replicas-main.ts'
+import { answerOf, killAll, start } from './processes.ts'
+import type { Command, Figures } from './replicas-main.ts'
 
-/** Measures a group of `replica` actors in three processes. */
+type Workload = 'healthy' | 'lost' | 'distant'
+
+const ROUND_TRIP_MS = 80
+
+/** Measures a replica group in three processes. */
 export const replicas: Bench = {
   name: 'replicas',
   about: 'writes to a primary with a lost backup, and with backups at a round trip of 80 ms',
@@ -17,10 +23,7 @@ export const replicas: Bench = {
       for (let round = 0; round < rounds; round++) {
         const figures = {} as Record<Workload, Figures>
         for (const workload of rotated<Workload>(['healthy', 'lost', 'distant'], round)) {
-          const primary = await start(join(built.dir, 'replicas-main.js'), 'primary')
-          primary.send({ workload, quick })
-          figures[workload] = await answerOf(primary)
-          primary.disconnect()
+          figures[workload] = await measure(join(built.dir, 'replicas-main.js'), workload, quick)
           failures += figures[workload].failures
         }
         const { healthy, lost, distant } = figures
@@ -38,4 +41,26 @@ export const replicas: Bench = {
     const report = samplesReport({ ...samples, failedWrites: [failures] })
     return failures > 0 ? { ...report, failed: `${failures} writes have failed` } : report
   },
+}
+
+async function measure(program: string, workload: Workload, quick: boolean): Promise<Figures> {
+  const ports = [await freePort(), await freePort(), await freePort()]
+  const proxies = workload === 'distant' ? await Promise.all(ports.map((port) => TcpProxy.to(port))) : []
+  for (const proxy of proxies) proxy.delayMs = ROUND_TRIP_MS
+  const advertised = ports.map((port, index) => proxies[index]?.port ?? port).join()
+  const children = await Promise.all(
+    ports.map((port, index) => start(program, String(index), String(port), advertised)),
+  )
+  const ask = <T>(index: number, command: Command): Promise<T> => {
+    children[index]!.send(command)
+    return answerOf(children[index]!)
+  }
+  try {
+    const primary = await ask<number>(0, 'primary')
+    if (workload === 'lost') await killAll([children[(primary + 1) % children.length]!])
+    return await ask<Figures>(primary, { load: workload === 'distant' ? 'steady' : 'waves', quick })
+  } finally {
+    await killAll(children)
+    for (const proxy of proxies) proxy.close()
+  }
 }

@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import {
   type BalancerControl,
-  type BalancingChoice,
+  type BalancingStrategy,
   balancer,
   HashBalancing,
   node as hosted,
@@ -81,11 +81,11 @@ async function start(node: SimulatedNode): Promise<void> {
   const { random } = node
   const system = await node.createSystem({ seeds: node.others, disconnectGraceMs: 600_000, heartbeatMs: 250 })
   const choose = <T>(...choices: readonly T[]): T => choices[random.below(choices.length)]!
-  const strategy = choose<BalancingChoice>(
+  const strategy = choose<BalancingStrategy>(
     new RoundRobin(),
     new LeastConnections(),
     new HashBalancing(),
-    (random) => new LeastLoaded(random),
+    new LeastLoaded(),
   )
   if (hasDesk(node)) {
     const limits = { maxInFlight: 4, maxQueued: 4, supervise: oneForOne({ decide: () => 'resume' }) }

@@ -1,4 +1,4 @@
-import { asynchronous } from '@troupe/data'
+import { Asynchronous } from '@troupe/strategies/replication'
 import { storeScenario } from '../shared/checks/true-status.ts'
 import { disturbOneAtATime } from '../shared/faults/one-at-a-time.ts'
 import { isWhole, ROWS_ON_DISKS, startDesk, stopInOrder } from '../shared/workloads/keyspace-desk.ts'
@@ -17,7 +17,7 @@ export const keyspaceAsynchronous = storeScenario({
   durationMs: DURATION_MS,
   thinkMs: 200,
   faults: { kinds: ['clock', 'narrow-link', 'distant'] },
-  start: (node) => startDesk(node, node.disk, asynchronous()),
+  start: (node) => startDesk(node, node.disk, new Asynchronous()),
   client: writeOrList,
   invariant(cluster) {
     disturbOneAtATime(cluster, { endMs: DURATION_MS, calmMs: 8_000, isRecovered: isWhole, stop: stopInOrder })

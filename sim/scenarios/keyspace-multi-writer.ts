@@ -1,4 +1,4 @@
-import { counters, multiWriter } from '@troupe/data'
+import { counters, MultiWriter } from '@troupe/data'
 import { counterInterval } from '@troupe/testkit'
 import { storeScenario } from '../shared/checks/true-status.ts'
 import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../shared/workloads/keyspace-desk.ts'
@@ -10,7 +10,7 @@ import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from 
 export const keyspaceMultiWriter = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-multi-writer',
-  start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })),
+  start: (node) => startDesk(node, node.disk, new MultiWriter({ merge: counters() })),
   client: (client) => (client.random.below(50) === 0 ? drainOne(client) : count(client)),
   converged: haveSameSum,
   async settle(cluster) {

@@ -1,4 +1,4 @@
-import { primaryBackup } from '@troupe/data'
+import { PrimaryBackup } from '@troupe/strategies/replication'
 import { storeScenario } from '../shared/checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
@@ -9,5 +9,5 @@ import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 export const keyspacePrimaryBackup = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-primary-backup',
-  start: (node) => startDesk(node, node.disk, primaryBackup()),
+  start: (node) => startDesk(node, node.disk, new PrimaryBackup()),
 })

@@ -1,4 +1,4 @@
-import { synchronous } from '@troupe/data'
+import { Synchronous } from '@troupe/strategies/replication'
 import { storeScenario } from '../shared/checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
@@ -8,5 +8,5 @@ import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 export const keyspaceSynchronous = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-synchronous',
-  start: (node) => startDesk(node, node.disk, synchronous()),
+  start: (node) => startDesk(node, node.disk, new Synchronous()),
 })

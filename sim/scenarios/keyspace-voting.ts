@@ -1,4 +1,4 @@
-import { voting } from '@troupe/data'
+import { Voting } from '@troupe/data'
 import { storeScenario } from '../shared/checks/true-status.ts'
 import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 
@@ -6,5 +6,5 @@ import { ROWS_ON_DISKS, startDesk } from '../shared/workloads/keyspace-desk.ts'
 export const keyspaceVoting = storeScenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-voting',
-  start: (node) => startDesk(node, node.disk, voting({ validate: () => true })),
+  start: (node) => startDesk(node, node.disk, new Voting({ validate: () => true })),
 })

@@ -3,7 +3,7 @@ import type { Scenario } from '@troupe/testkit'
 import { replicatedList } from '../shared/workloads/replicated-list.ts'
 
 /**
- * Replicated list with a primary that waits for both backups: pauses, partitions and broken links. No acknowledged
- * write is lost.
+ * Replica group with a primary that waits for both backups: pauses, partitions and broken links. No acknowledged
+ * write is lost, and the list is linearizable.
  */
-export const synchronous: Scenario = replicatedList('synchronous', new Synchronous(), (viewSize) => viewSize)
+export const synchronous: Scenario = replicatedList('synchronous', { strategy: new Synchronous() })

@@ -27,10 +27,11 @@ export const wholePath: Scenario = scenario({
   network: SITE,
   start: startNode,
   client: call,
-  leader: (cluster) => siteIn(cluster)?.journal.primary ?? null,
+  leader: (cluster) => siteIn(cluster)?.list.primary ?? null,
   invariant(cluster) {
     const site = siteIn(cluster)
     site?.ledger.running(cluster.nodes.values())
+    site?.list.observe(cluster.nodes.keys())
     if (site?.troubles === null && cluster.nodes.size === NODES.length) planTroubles(cluster, site)
     return null
   },
@@ -65,7 +66,6 @@ async function audit(cluster: SimulatedCluster): Promise<void> {
   for (const node of nodes) await read(node, site, KEYS)
   await Promise.all([...site.fronts.values()].map((front) => front.ask('flush', undefined, { timeoutMs: 30_000 })))
   site.ledger.audit(site.database.rows, nodes, healedAtMs)
-  await site.list.audit(cluster)
-  const areReplicasEqual = await site.journal.audit(cluster, cluster.nodes.get(nodes[0]!.name)!.system)
-  await drill({ cluster, site, random }, areReplicasEqual)
+  const isGroupWhole = await site.list.audit(cluster)
+  await drill({ cluster, site, random }, isGroupWhole)
 }

@@ -176,28 +176,28 @@ test('a new tenure gets the votes of all members that its node has met', (t) => 
 /** Properties that a strategy does not promise: some run must violate each. Promised ones have scenarios. */
 const claims: readonly (readonly [title: string, scenario: Scenario, found: string, from: number])[] = [
   [
-    'asynchronous replication loses acknowledged writes when another primary is appointed',
-    replicatedList('asynchronous', new Asynchronous(), () => 1, [noneLost], ['partition']),
+    'asynchronous replication loses acknowledged writes in a failover',
+    replicatedList('asynchronous', { strategy: new Asynchronous() }, [noneLost], ['partition']),
     'none-lost',
-    3,
+    0,
   ],
   [
     'asynchronous replication is not linearizable',
-    replicatedList('asynchronous', new Asynchronous(), () => 1, [oneSet], ['partition']),
+    replicatedList('asynchronous', { strategy: new Asynchronous() }, [oneSet], ['partition']),
     'one-set',
-    3,
+    0,
   ],
   [
-    'primary-backup is not linearizable: a primary that was replaced still answers reads',
-    replicatedList('primary-backup', new PrimaryBackup(), () => 2, [oneSet], ['partition']),
+    'primary-backup is not linearizable if backups answer queries',
+    replicatedList('primary-backup', { strategy: new PrimaryBackup(), reads: 'any' }, [oneSet], ['partition']),
     'one-set',
-    624,
+    0,
   ],
   [
-    'synchronous replication is not linearizable: a primary that was replaced still answers reads',
-    replicatedList('synchronous', new Synchronous(), (viewSize) => viewSize, [oneSet], ['partition']),
+    'synchronous replication is not linearizable if backups answer queries',
+    replicatedList('synchronous', { strategy: new Synchronous(), reads: 'any' }, [oneSet], ['partition']),
     'one-set',
-    624,
+    0,
   ],
   [
     'a register with regular reads is not linearizable',

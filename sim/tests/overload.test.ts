@@ -75,7 +75,7 @@ async function keyed({ world, a, b }, work, keyOf) {
 
 async function balanced(scene, definition, count, options) {
   const targetOf = await remote(scene, definition, count)
-  const front = scene.b.system.spawn(balancer({ strategy: () => new RoundRobin(), ...options }))
+  const front = scene.b.system.spawn(balancer({ strategy: new RoundRobin(), ...options }))
   for (let i = 0; i < count; i++) await scene.world.during(front.ask('$add', targetOf(i)))
   return () => front
 }
@@ -92,9 +92,9 @@ const TARGETS = {
   'a local actor': (scene, work) => local(scene, serviceOf(work)),
   'a remote actor': (scene, work) => remote(scene, serviceOf(work)),
   '300 remote actors': (scene, work) => remote(scene, serviceOf(work), 300),
-  'a pool': (scene, work) => local(scene, pool(serviceOf(work), { size: 3, strategy: () => new RoundRobin() })),
+  'a pool': (scene, work) => local(scene, pool(serviceOf(work), { size: 3, strategy: new RoundRobin() })),
   'a pool of threads': (scene, work) =>
-    local(scene, pool(threaded(import.meta.url, serviceOf(work)), { size: 1, strategy: () => new LeastConnections() })),
+    local(scene, pool(threaded(import.meta.url, serviceOf(work)), { size: 1, strategy: new LeastConnections() })),
   'a balancer': (scene, work) => balanced(scene, serviceOf(work), 2),
   'a balancer with maxInFlight': (scene, work) => balanced(scene, serviceOf(work), 1, { maxInFlight: 2 }),
   'a balancer of nodes': (scene, work) => balanced(scene, hostOf(serviceOf(work)), 1),
@@ -217,7 +217,7 @@ for (const [target, workers, ms] of [
   test.serial(`the queues of a node and of ${target} behind it count as one (law 20)`, async (t) => {
     const scene = await start()
     const service = serviceOf(scene.handlerOf('awaits'))
-    const hosted = workers === 1 ? service : pool(service, { size: workers, strategy: () => new LeastConnections() })
+    const hosted = workers === 1 ? service : pool(service, { size: workers, strategy: new LeastConnections() })
     const front = (await balanced(scene, hostOf(hosted), 1))()
     const request = withLaterWork(scene.b.system, () => front.ask('work', { ms }))
     for (let i = 0; i < 82; i++) request(i).catch(() => {})

@@ -1,7 +1,7 @@
 import { type ActorSystem, type CreateSystemOptions, type Disk, TroupeError } from '@troupe/core'
 import {
-  byHash,
-  byRange,
+  ByHash,
+  ByRange,
   type Entities,
   type EntityRef,
   entities,
@@ -11,11 +11,10 @@ import {
   type KeyspaceOptions,
   KeyspaceUnavailableError,
   keyspace,
-  primaryBackup,
   type Store,
   store,
-  synchronous,
 } from '@troupe/data'
+import { PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import type { SimulatedNode } from '@troupe/testkit'
 import { faultsOf } from '../../../packages/console/src/cluster-view.ts'
 import type { Fault } from '../../../packages/console/src/health/fault.ts'
@@ -112,10 +111,10 @@ export class Application {
     if (site.bucket !== null) void this.store.scheduleBackups({ to: site.bucket, ...SCHEDULE })
     const options: KeyspaceOptions = {
       shards,
-      partition: isByRange === (option === 'partition') ? byHash() : byRange(),
+      partition: isByRange === (option === 'partition') ? new ByHash() : new ByRange(),
       replicate:
         option === 'replicate'
-          ? this.#pick([primaryBackup, synchronous])()
+          ? this.#pick([new PrimaryBackup(), new Synchronous()])
           : new Consensus(copies, 'index', BALLAST[ballast].snapshotEvery),
     }
     if (site.opensAfterMs === 0) this.#open(options)

@@ -1,35 +1,34 @@
 /** The program of the nodes: a keyspace with any strategy and a counter, on disks, in memory or in an engine, with their users. */
 import { type ActorSystem, type Clock, protocol } from '@troupe/core'
 import {
-  asynchronous,
-  consensus,
   type EntityRef,
   entities,
   entity,
   type Keyspace,
+  type KeyspaceOptions,
   keyspace,
+  MultiWriter,
   memoryEngine,
-  multiWriter,
-  primaryBackup,
   query,
   type Replication,
   type RowsCopyOptions,
   store,
-  synchronous,
-  voting,
+  Voting,
 } from '@troupe/data'
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import type { SimulatedNode } from '@troupe/testkit'
+import { replicationOf } from '../../../packages/data/src/keyspace/strategies.ts'
 import type { Found } from '../../../packages/data/src/rows/operations.ts'
 import { resolving } from '../../shared/faults/addresses.ts'
 
 const STRATEGIES = {
-  consensus: () => consensus(),
-  primaryBackup: () => primaryBackup(),
-  synchronous: () => synchronous({ copies: 3 }),
-  asynchronous: () => asynchronous({ copies: 3 }),
-  multiWriter: () => multiWriter(),
-  voting: () => voting({ validate: () => true }),
-} as const satisfies Readonly<Record<string, () => Replication>>
+  consensus: () => new Majority(),
+  primaryBackup: () => new PrimaryBackup(),
+  synchronous: () => new Synchronous({ copies: 3 }),
+  asynchronous: () => new Asynchronous({ copies: 3 }),
+  multiWriter: () => new MultiWriter(),
+  voting: () => new Voting({ validate: () => true }),
+} as const satisfies Readonly<Record<string, () => KeyspaceOptions['replicate']>>
 const STORAGES = ['disks', 'disks', 'disks', 'memory', 'memory', 'engine'] as const
 /** Users are patient, so a request fails only if Troupe has stopped making progress. */
 export const PATIENT = { timeoutMs: 20_000 } as const
@@ -94,7 +93,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   })
   system.events.subscribe((event) => event.type === 'member-down' && records.downed.add(event.member.name))
   store(system, engine !== null ? { engine } : storage === 'disks' ? { disk: node.disk } : {})
-  const { replicate, holds } = inspected(STRATEGIES[strategy]())
+  const { replicate, holds } = inspected(replicationOf(STRATEGIES[strategy]()))
   const rows = keyspace<Uint8Array>(system, 'rows', { shards: 1, ...(engine === null && { replicate }) })
   const counter = entities(system, counting, { shards: 1 }).get('visits')
   const services = { system, rows, counter, holds }

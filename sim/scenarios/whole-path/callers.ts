@@ -12,7 +12,6 @@ export type Entrance = Service & BalancerControl<Service>
 interface Caller {
   readonly entrance: Ref<Entrance>
   readonly startedAtMs: number
-  isAppointing: boolean
 }
 
 const callers = new WeakMap<SimulatedClient, Caller>()
@@ -21,7 +20,7 @@ const ACTIVE_KEYS = 6
 
 export function entranceOf(terms: Terms, options: Partial<BalancerOptions<Service>> = {}): Actor<Entrance> {
   return balancer<Service>({
-    strategy: BALANCING[terms.balancing],
+    strategy: BALANCING[terms.balancing](),
     follow: Service,
     idempotent: ['read'],
     key: (_name, payload) => JSON.stringify(payload),
@@ -35,7 +34,7 @@ export async function call(client: SimulatedClient): Promise<void> {
   const { random, runtime } = client
   const caller = callerOf(client)
   if (random.below(2) === 0) void useList(client, caller)
-  if (random.below(4) === 0) return void append(client, caller)
+  if (random.below(4) === 0) return void useList(client, caller)
   // The changes move on from row to row, so that no later change repairs the damage of an early fault.
   const progress = Math.min(1, (runtime.clock.now() - caller.startedAtMs) / DURATION_MS)
   const key = KEYS[Math.round(progress * (KEYS.length - ACTIVE_KEYS)) + random.below(ACTIVE_KEYS)]!
@@ -46,7 +45,7 @@ export async function call(client: SimulatedClient): Promise<void> {
 function callerOf(client: SimulatedClient): Caller {
   if (!callers.has(client)) {
     const entrance = client.system.spawn(entranceOf(siteOf(client).terms, { eject: { baseMs: 1_000 } }))
-    callers.set(client, { entrance, startedAtMs: client.runtime.clock.now(), isAppointing: false })
+    callers.set(client, { entrance, startedAtMs: client.runtime.clock.now() })
   }
   return callers.get(client)!
 }
@@ -67,17 +66,4 @@ async function changeRepeatedly(client: SimulatedClient, caller: Caller, key: st
     await client.operation('change', { key, value: id }, () => caller.entrance.ask('change', { key, id }))
     void read(client, caller, [key])
   }
-}
-
-/** Appoints a primary if the write fails. */
-async function append(client: SimulatedClient, caller: Caller): Promise<void> {
-  const site = siteOf(client)
-  const id = client.unique()
-  const isDone = await client.operation('append', { value: id }, () =>
-    caller.entrance.ask('append', id, { timeoutMs: 1_000 }),
-  )
-  if (isDone || caller.isAppointing || site.isHealing) return
-  caller.isAppointing = true
-  await client.operation('appoint', {}, () => site.journal.appoint(client.system))
-  caller.isAppointing = false
 }

@@ -4,16 +4,17 @@ import type { BalancerOptions } from '@troupe/strategies/balancing'
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Entrance, entranceOf } from './callers.ts'
 import { KEYS } from './database.ts'
+import { isWhole } from './group-list.ts'
 import { FAILURES, read, type Service } from './service.ts'
 import type { Site } from './site.ts'
-import { BALANCING, NODES, pick, REPLICA_NODES } from './terms.ts'
+import { BALANCING, NODES, pick } from './terms.ts'
 import type { Scene } from './troubles.ts'
 
-export function drill(scene: Scene, areReplicasEqual: boolean): Promise<void> {
+export function drill(scene: Scene, isGroupWhole: boolean): Promise<void> {
   const { cluster, site, random } = scene
   const drills = [unrelatedInvalidations, failingNode, refusals, repeatedEjections]
   if (site.terms.layout !== 'distributed') drills.push(failingRedis, failingRedis)
-  if (areReplicasEqual) drills.push(lostBackup, distantBackups)
+  if (isGroupWhole) drills.push(lostBackup, distantBackups)
   return pick(random, drills)(scene, cluster.nodes.get(pick(random, NODES))!)
 }
 
@@ -56,27 +57,33 @@ async function failingRedis({ cluster, site, random }: Scene, node: SimulatedNod
 }
 
 async function lostBackup(scene: Scene): Promise<void> {
-  const { cluster, site } = scene
-  const { journal } = site
-  const { name, system } = cluster.nodes.get(journal.primary!)!
-  site.warnings.length = 0
-  journal.snapshots = 0
-  cluster.world.crash(REPLICA_NODES.find((other) => other !== name)!)
-  await failuresOf(scene, 60, 150, () => journal.append(system, cluster.unique()))
-  if (journal.snapshots > 3)
-    site.violate('lost-backup-costs-snapshots', `60 writes took ${journal.snapshots} snapshots`)
-  if (warningsOf(site, name, '/user/replica') === 0)
-    site.violate('lost-backup-is-silent', `${name} logged nothing in 9 s`)
+  const { cluster, site, random } = scene
+  const { list } = site
+  const name = list.primary!
+  const lost = pick(random, list.backups)
+  cluster.world.crash(lost)
+  const writing = failuresOf(scene, 60, 150, () => list.write(name, cluster.unique()))
+  await cluster.sleep(4_000)
+  if (isWhole(list.statusOn(name)))
+    site.violate('lost-backup-is-silent', `${name} shows no problem 4 s after the crash of ${lost}`)
+  const failed = await writing
+  // The custom strategy needs every replica, so its writes wait for the spare.
+  if (failed > 0 && site.terms.groupStrategy !== 'custom')
+    site.violate('lost-backup-fails-writes', `${failed} of 60 writes failed after the crash of ${lost}`)
+  await cluster.sleep(5_000)
+  const status = list.statusOn(name)
+  if (!isWhole(status) && !list.hasCorruptNodes)
+    site.violate('lost-backup-is-not-replaced', `14 s after the crash of ${lost}: ${status.problem}`)
 }
 
 async function distantBackups(scene: Scene): Promise<void> {
   const { cluster, site } = scene
-  const { name, system } = cluster.nodes.get(site.journal.primary!)!
+  const name = site.list.primary!
   for (const other of NODES.filter((each) => each !== name)) {
     cluster.world.shapeLink(name, other, { delayMs: 150 })
     cluster.world.shapeLink(other, name, { delayMs: 150 })
   }
-  const failed = await failuresOf(scene, 600, 0.5, () => site.journal.append(system, cluster.unique()))
+  const failed = await failuresOf(scene, 600, 0.5, () => site.list.write(name, cluster.unique()))
   if (failed > 0) site.violate('distance-limits-throughput', `${failed} of 600 writes failed at a round trip of 300 ms`)
 }
 
@@ -101,7 +108,7 @@ async function refusals(scene: Scene, node: SimulatedNode): Promise<void> {
 async function repeatedEjections(scene: Scene, node: SimulatedNode): Promise<void> {
   const { cluster, site } = scene
   const eject = { baseMs: 1_000, sweepMs: 333, maxMs: 10_000 }
-  const entrance = await newEntrance(scene, node, { strategy: BALANCING['round-robin'], eject, slowStart: false })
+  const entrance = await newEntrance(scene, node, { strategy: BALANCING['round-robin'](), eject, slowStart: false })
   site.failing.set(node.name, 'ECONNREFUSED')
   let upAtMs = cluster.nowMs
   for (let i = 0; i < 160; i++) {

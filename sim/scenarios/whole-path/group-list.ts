@@ -13,6 +13,10 @@ import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
 interface Member extends ListRef {
   readonly code: ListCode
   readonly isReady: () => boolean
+  /** The status as this process sees it now. */
+  readonly view: () => ReplicaGroupStatus
+  /** The ids that its present replica has applied. */
+  readonly applied: Set<number>
 }
 
 const HEAL_MS = 40_000
@@ -24,11 +28,15 @@ export class GroupList {
   plant: (code: ListCode, node: SimulatedNode) => Partial<ListCode> = () => ({})
   /** This node sends a query in the place of each write. */
   readOnlyNode: string | null = null
+  /** The nodes of the replicas, as the latest primary has seen them. */
+  primary: string | null = null
+  backups: readonly string[] = []
   readonly #terms: Terms
   readonly #violate: Violate
   readonly #groups = new Map<string, Member>()
   readonly #operators = new WeakMap<SimulatedNode, ReplicaGroups>()
   readonly #answers: ListAnswers
+  readonly #acknowledged: number[] = []
   /** The nodes that have applied each id. */
   readonly #appliedOn = new Map<number, Set<string>>()
   /** By node: whether its process has started without its earlier data, and is not ready yet. */
@@ -51,11 +59,12 @@ export class GroupList {
   async join(node: SimulatedNode): Promise<void> {
     const { name, system, disk, incarnation, mistake } = node
     const files = this.#terms.hasGroupDisks ? disk.list().catch(() => null) : []
-    const code = this.#codeOn(node)
+    const applied = new Set<number>()
+    const code = this.#codeOn(node, applied)
     const list = joinList(system, code)
     const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
     const isReady = (): boolean => part.whyNotReady!(part.read()) === null
-    this.#groups.set(name, { ...list, code, isReady })
+    this.#groups.set(name, { ...list, code, isReady, view: () => part.read() as ReplicaGroupStatus, applied })
     this.#operators.set(node, replicaGroups(system))
     const isLoss = mistake !== null || this.#lacksData.get(name)?.() === true || (await files)?.length === 0
     if (incarnation === 1 || !isLoss) return
@@ -67,13 +76,41 @@ export class GroupList {
     return this.#groups.get(node)?.isReady() === true
   }
 
-  #codeOn(node: SimulatedNode): ListCode {
+  statusOn(node: string): ReplicaGroupStatus {
+    return this.#groups.get(node)!.view()
+  }
+
+  get hasCorruptNodes(): boolean {
+    return this.#failed.size > 0
+  }
+
+  /** Follows the placement of the replicas. @param running the nodes that are up */
+  observe(running: Iterable<string>): void {
+    for (const name of running) {
+      const member = this.#groups.get(name)
+      if (member === undefined) continue
+      const { primary, replicas } = member.view()
+      const holders = replicas.map(({ node }) => node)
+      if (primary !== null && !holders.includes(name)) member.applied.clear()
+      if (primary !== name) continue
+      this.primary = name
+      this.backups = holders.filter((node) => node !== name)
+    }
+  }
+
+  /** A write that no law of the list judges. */
+  write(node: string, id: number): Promise<Seen> {
+    return this.#groups.get(node)!.ref.ask('write', id)
+  }
+
+  #codeOn(node: SimulatedNode, applied: Set<number>): ListCode {
     const { name, disk } = node
-    const { groupCode, groupStrategy, hasGroupDisks, backupReaders } = this.#terms
+    const { groupCode, groupStrategy, hasGroupDisks, backupReaders, isLarge } = this.#terms
     const release = releaseOf(this.#terms, node.version)
     const code: ListCode = {
       ...release,
       kind: groupCode,
+      isLarge,
       options: {
         strategy: GROUP_STRATEGIES[groupStrategy](),
         zone: this.#zoneOf(name),
@@ -81,7 +118,8 @@ export class GroupList {
         ...(backupReaders.includes(name) && { reads: 'any' }),
       },
       onApply: (id, version) => {
-        this.#appliedOn.set(id, (this.#appliedOn.get(id) ?? new Set<string>()).add(name))
+        applied.add(id)
+        this.#appliedOn.getOrInsert(id, new Set()).add(name)
         if (version > (release.versions.version ?? 1))
           this.#violate('group-runs-older-code', `${name} has applied ${id} under version ${version}`)
       },
@@ -120,6 +158,7 @@ export class GroupList {
     const seen = await (id === null ? ref.ask('query', 'end') : ref.ask('write', id))
     if (id !== null && seen.last !== id)
       this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
+    if (id !== null) this.#acknowledged.push(id)
     this.#answers.add(ref, seen, floors)
     return seen
   }
@@ -156,8 +195,8 @@ export class GroupList {
     this.#answers.add(groups, end(), floors)
   }
 
-  /** Judges the group after all faults. */
-  async audit(cluster: SimulatedCluster): Promise<void> {
+  /** Judges the group after all faults. @returns whether it has healed */
+  async audit(cluster: SimulatedCluster): Promise<boolean> {
     let problem = await this.#awaitHealing(cluster)
     const mayLackQuorum = !this.#wasWhole || new Set([...this.#failed, ...this.#lacksData.keys()]).size >= 2
     if (problem !== null && mayLackQuorum && (await this.#wipeCorruptNodes(cluster))) {
@@ -166,7 +205,7 @@ export class GroupList {
     }
     if (problem !== null) {
       if (!(this.#hasLostTwo && /started twice/.test(problem))) this.#violate('group-never-heals', problem)
-      return
+      return false
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
     // The ref of the last write sees that, whichever replica answers.
@@ -175,10 +214,22 @@ export class GroupList {
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
     if (entries.some(({ wallMs }, i) => wallMs < (entries[i - 1]?.wallMs ?? 0)))
       this.#violate('group-time-goes-back', `the writes got the times ${entries.map(({ wallMs }) => wallMs)}`)
-    const hasStartedAgain = this.#hasRecovered || this.#answers.sawOtherList(first)
-    if (this.#hasLostTwo && hasStartedAgain) return
-    if (this.#terms.groupStrategy === 'asynchronous') this.#auditReplicated(ids)
+    const hasStartedAgain = this.#hasLostTwo && (this.#hasRecovered || this.#answers.sawOtherList(first))
+    const isAsynchronous = this.#terms.groupStrategy === 'asynchronous'
+    if (hasStartedAgain) {
+      if (!isAsynchronous) this.#auditSurvivors(ids)
+    } else if (isAsynchronous) this.#auditReplicated(ids)
     else this.#answers.audit(entries)
+    return true
+  }
+
+  /** Even after the loss of a majority, an acknowledged write is lost only with all replicas that had it (R7). */
+  #auditSurvivors(ids: readonly number[]): void {
+    for (const [name, { applied }] of this.#groups) {
+      const erased = this.#acknowledged.filter((id) => applied.has(id) && !ids.includes(id))
+      if (erased.length === 0 || this.#failed.has(name)) continue
+      this.#violate('replica-with-data-outvoted', `${name} still runs, and lost the acknowledged writes ${erased}`)
+    }
   }
 
   /** A group without a quorum deletes no corrupt files. It asks an operator to. @returns whether a node has asked */
@@ -246,6 +297,6 @@ export class GroupList {
   }
 }
 
-function isWhole({ problem, replicas }: ReplicaGroupStatus): boolean {
+export function isWhole({ problem, replicas }: ReplicaGroupStatus): boolean {
   return problem === null && replicas.filter(({ state }) => state === 'current').length === 3
 }

@@ -25,14 +25,13 @@ const VIOLATIONS = [
   // Write-behind
   'stop-gives-up-early',
   'unsaved-write-not-handed-over',
-  // Replicas
+  // The replica group
   'replica-with-data-outvoted',
   'entry-applied-twice',
-  'backup-never-catches-up',
-  'lost-backup-costs-snapshots',
+  'lost-backup-fails-writes',
   'lost-backup-is-silent',
+  'lost-backup-is-not-replaced',
   'distance-limits-throughput',
-  // The replica group
   'group-not-linearizable',
   'group-answers-other-write',
   'group-reorders',

@@ -17,7 +17,7 @@ import {
 import type { AnyMachine } from '../../../packages/strategies/src/consensus/raft/sessions.ts'
 import { actorProgram } from '../../../packages/strategies/src/replica-group/programs/actor-machine.ts'
 import { machineProgram } from '../../../packages/strategies/src/replica-group/programs/state-machine.ts'
-import type { Terms } from './terms.ts'
+import { MESSAGE_BYTES, type Terms } from './terms.ts'
 
 /** The state that a request has seen. The first id tells a list from one that has started empty later. */
 export interface Seen {
@@ -40,6 +40,7 @@ export interface Entry {
 
 interface State {
   entries: Entry[]
+  ballast: readonly Uint8Array[]
 }
 
 type Part = 'end' | 'all'
@@ -52,6 +53,7 @@ interface List {
 /** The list as one process runs it. A planted bug replaces a part of it. */
 export interface ListCode {
   readonly kind: Terms['groupCode']
+  readonly isLarge: boolean
   readonly options: ReplicaGroupOptions
   readonly versions: VersionOptions<State>
   /** The fee under a version of the group. */
@@ -67,12 +69,16 @@ export interface ListRef {
 
 const FEE = 1_000
 const TENTHS = 10
+const BALLAST = Array.from({ length: 5 }, () => new Uint8Array(MESSAGE_BYTES / 4))
 
 /** @param release the version of the node's program */
 export function releaseOf({ groupUpdate }: Terms, release: string): Pick<ListCode, 'versions' | 'feeAt'> {
   if (groupUpdate === 'none' || release === '1') return { versions: {}, feeAt: () => 0 }
-  const migrate = (saved: unknown): State => ({ entries: scaled((saved as State).entries, TENTHS, 1) })
-  const downgrade = ({ entries }: State): State => ({ entries: scaled(entries, 1, TENTHS) })
+  const migrate = (saved: unknown): State => ({
+    ...(saved as State),
+    entries: scaled((saved as State).entries, TENTHS, 1),
+  })
+  const downgrade = (state: State): State => ({ ...state, entries: scaled(state.entries, 1, TENTHS) })
   return {
     versions: { version: 2, migrate, ...(groupUpdate === 'reversible' && { downgrade }) },
     feeAt: (version) => (version < 2 ? 0 : FEE),
@@ -93,7 +99,13 @@ export function replayerOf(
   terms: Terms,
   clock: Clock,
 ): { readonly machine: () => AnyMachine; readonly end: () => Seen } {
-  const code: ListCode = { ...releaseOf(terms, '2'), kind: terms.groupCode, options: {}, onApply() {} }
+  const code: ListCode = {
+    ...releaseOf(terms, '2'),
+    kind: terms.groupCode,
+    isLarge: terms.isLarge,
+    options: {},
+    onApply() {},
+  }
   const program =
     code.kind === 'actor'
       ? actorProgram(listActor(code), 'list', clock, assert.fail)
@@ -110,7 +122,7 @@ export function replayerOf(
 
 function listActor(code: ListCode): Replicated<List> {
   return replicated(protocol<List>('list'), (ctx) => {
-    const state = ctx.state<State>({ entries: [] }, code.versions)
+    const state = ctx.state(emptyState(code), code.versions)
     return {
       write: (id) => append(code, state, { id, amount: ctx.random.below(100), wallMs: ctx.clock.wall() }, ctx.version),
       query: query((part) => seenIn(state, part, ctx.version)),
@@ -119,15 +131,19 @@ function listActor(code: ListCode): Replicated<List> {
 }
 
 function listMachine(code: ListCode): VersionedMachine<number, Seen, Part, Seen> {
-  let state: State = { entries: [] }
+  let state = emptyState(code)
   return {
     apply: (id, version) => append(code, state, { id, amount: id % 100, wallMs: 0 }, version),
     query: (part, version) => seenIn(state, part, version),
-    snapshot: () => ({ entries: [...state.entries] }),
+    snapshot: () => ({ ...state, entries: [...state.entries] }),
     restore(snapshot) {
       state = snapshot as State
     },
   }
+}
+
+function emptyState({ isLarge }: ListCode): State {
+  return { entries: [], ballast: isLarge ? BALLAST : [] }
 }
 
 function machineVersionsOf({ versions }: ListCode): VersionOptions<unknown> & { readonly version: number } {

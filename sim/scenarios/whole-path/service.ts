@@ -5,9 +5,8 @@ import { node as hosted } from '@troupe/strategies/balancing'
 import type { SimulatedNode } from '@troupe/testkit'
 import { startCaches } from './caches.ts'
 import { KEYS, tagOf, wayOf } from './database.ts'
-import { MESSAGE_BYTES } from './journal.ts'
 import { type Site, siteOf } from './site.ts'
-import { NODES, pick, REPLICA_NODES } from './terms.ts'
+import { MESSAGE_BYTES, NODES, pick } from './terms.ts'
 
 interface Change {
   readonly key: string
@@ -18,8 +17,6 @@ export interface Service {
   read: (keys: readonly string[]) => readonly (number | undefined)[]
   /** Returns false if this node does not write the key. */
   change: (change: Change) => boolean
-  /** Returns false if this node knows no primary. */
-  append: (id: number) => boolean
   /** Appends to the replica group, or queries it. */
   useList: (id: number | null) => void
   ping: (id: number) => void
@@ -47,7 +44,6 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   )
   void site.list.join(node)
   site.fronts.set(node.name, startCaches(node, site))
-  if (REPLICA_NODES.includes(node.name)) site.journal.startReplica(node)
   system.register(Service, system.spawn(hosted(serviceOf(node, site)), { name: 'service' }))
   observeStop(node, site)
   if (site.terms.hasHotKeys) useHotKeys(node, site)
@@ -113,7 +109,6 @@ function serviceOf(node: SimulatedNode, site: Site): Actor<Service> {
     return {
       read: (keys) => serve(() => read(node, site, keys)),
       change: (request) => serve(() => change(node, site, request)),
-      append: (id) => serve(() => site.journal.append(node.system, id)),
       useList: (id) => serve(() => site.list.use(node.name, id)),
       ping: () => serve(async () => {}),
       overdraw: () => ctx.replyError(coded('the balance is too low', 'INSUFFICIENT_FUNDS')),

@@ -4,7 +4,6 @@ import type { Cache } from '@troupe/strategies/caching'
 import type { SimulatedClient, SimulatedNode } from '@troupe/testkit'
 import { Database } from './database.ts'
 import { GroupList } from './group-list.ts'
-import { Journal } from './journal.ts'
 import type { Violate } from './laws.ts'
 import { Ledger } from './ledger.ts'
 import { Redis } from './redis.ts'
@@ -19,7 +18,6 @@ export class Site {
   readonly ledger: Ledger
   readonly database: Database
   readonly redis: Redis
-  readonly journal: Journal
   readonly list: GroupList
   /** The cache that the service of each node reads and writes. */
   readonly fronts: Map<string, Ref<Cache<number>>> = new Map()
@@ -46,7 +44,6 @@ export class Site {
     this.database = new Database(this.ledger)
     this.redis = new Redis(clock, this.violate)
     this.list = new GroupList(this.terms, clock, this.violate)
-    this.journal = new Journal(this.terms, this.violate)
   }
 }
 

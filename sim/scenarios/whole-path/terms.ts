@@ -12,17 +12,18 @@ import {
 import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'] as const
-export const REPLICA_NODES: readonly string[] = NODES.slice(0, 3)
 export const DURATION_MS = 8_000
+/** The smallest limit that a node may announce. A large state is then cheap. */
+export const MESSAGE_BYTES: number = 256 * 1024
 
 export const BALANCING = {
   'round-robin': () => new balancing.RoundRobin(),
   'least-connections': () => new balancing.LeastConnections(),
-  'least-loaded': (random) => new balancing.LeastLoaded(random),
-  'two-choices': (random) => new balancing.TwoChoices(random),
+  'least-loaded': () => new balancing.LeastLoaded(),
+  'two-choices': () => new balancing.TwoChoices(),
   hash: () => new balancing.HashBalancing(),
   weighted: () => new balancing.Weighted(),
-} satisfies Record<string, (random: Random) => balancing.BalancingStrategy>
+} satisfies Record<string, () => balancing.BalancingStrategy>
 
 export const READS = {
   plain: () => [],
@@ -37,14 +38,10 @@ export const WRITES = {
   behind: () => new WriteBehind(),
 }
 
-export const REPLICATION = {
+export const GROUP_STRATEGIES = {
   'primary-backup': () => new PrimaryBackup(),
   synchronous: () => new Synchronous(),
   asynchronous: () => new Asynchronous(),
-}
-
-export const GROUP_STRATEGIES = {
-  ...REPLICATION,
   majority: () => new Majority(),
   custom: () => ({ name: 'two-backups', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }),
 }
@@ -65,8 +62,6 @@ export interface Terms {
   readonly ownersChange: boolean
   readonly balancing: keyof typeof BALANCING
   readonly hedges: boolean
-  readonly replication: keyof typeof REPLICATION
-  readonly logLimit: number
   /** Whether the replicated state is larger than a message may be. */
   readonly isLarge: boolean
   /** Whether all nodes also compete for three keys. */
@@ -99,8 +94,6 @@ export function drawTerms(random: Random): Terms {
     ownersChange: isDistributed && random.below(3) === 0,
     balancing: pickName(random, BALANCING),
     hedges: random.below(3) === 0,
-    replication: pickName(random, REPLICATION),
-    logLimit: pick(random, [4, 1_000]),
     isLarge: random.below(4) === 0,
     hasHotKeys: random.below(3) === 0,
     groupStrategy: pickName(random, GROUP_STRATEGIES),

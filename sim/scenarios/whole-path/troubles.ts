@@ -5,7 +5,7 @@ import { KEYS } from './database.ts'
 import { OPERATIONS } from './group-list.ts'
 import { FAILURES } from './service.ts'
 import type { Site } from './site.ts'
-import { DURATION_MS, NODES, pick, pickName, REPLICA_NODES } from './terms.ts'
+import { DURATION_MS, NODES, pick, pickName } from './terms.ts'
 
 export interface Scene {
   readonly cluster: SimulatedCluster
@@ -104,9 +104,9 @@ function setLinks({ cluster }: Scene, name: string, action: 'cut' | 'restore'): 
 /** The backups restart without their data, and then the primary stalls. */
 async function emptyBackups(scene: Scene): Promise<void> {
   const { world } = scene.cluster
-  const { primary } = scene.site.journal
+  const { primary, backups } = scene.site.list
   if (primary === null) return
-  for (const name of REPLICA_NODES.filter((each) => each !== primary)) {
+  for (const name of backups) {
     world.crash(name)
     void world.boot(name)
     await world.sleep(scene.random.below(500))

@@ -1,5 +1,5 @@
 import { actor, type Deferred, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
-import { byColumn, type Keyspace, keyspace, RevisionConflictError } from '@troupe/data'
+import { ByColumn, type Keyspace, keyspace, RevisionConflictError } from '@troupe/data'
 import {
   type Action,
   type Checker,
@@ -38,7 +38,11 @@ const TIMEOUT_MS = 3_000
 /** Starts a node that takes part in a keyspace whose rows move when they change. */
 export async function startColumnDesk(node: SimulatedNode): Promise<void> {
   const system = await join(node)
-  const rows = keyspace<Cell>(system, 'cells', { partition: byColumn('column'), shards: 3, disk: node.disk })
+  const rows = keyspace<Cell>(system, 'cells', {
+    partition: new ByColumn({ column: 'column' }),
+    shards: 3,
+    disk: node.disk,
+  })
   system.register(ColumnDesk, system.spawn(columnDesk(rows), { name: 'desk' }))
 }
 

@@ -10,13 +10,12 @@ import {
   relayed,
 } from '@troupe/core'
 import {
-  byHash,
-  byRange,
+  ByHash,
+  ByRange,
   type Engine,
   type Keyspace,
   type KeyspaceOptions,
   keyspace,
-  type Replication,
   RevisionConflictError,
   store,
 } from '@troupe/data'
@@ -96,12 +95,12 @@ const terms = (): { options: KeyspaceOptions | null } => ({ options: null })
 export async function startDesk(
   node: SimulatedNode,
   disk: Disk | null,
-  replicate?: Replication,
+  replicate?: KeyspaceOptions['replicate'],
   { rows: ownRows, ...fixed }: KeyspaceOptions = {},
 ): Promise<void> {
   const common = node.outside(terms)
   common.options ??= {
-    partition: node.random.below(2) === 0 ? byHash() : byRange(),
+    partition: node.random.below(2) === 0 ? new ByHash() : new ByRange(),
     shards: MIN_SHARDS + node.random.below(3),
     // Some runs split shards of a few rows, and merge them again.
     ...(node.random.below(2) === 0 && { maxShardBytes: 20 + node.random.below(150) }),
@@ -121,7 +120,7 @@ export async function startDesk(
 export async function startEngineDesk(node: SimulatedNode, engine: Engine): Promise<void> {
   const common = node.outside(terms)
   common.options ??= {
-    partition: node.random.below(2) === 0 ? byHash() : byRange(),
+    partition: node.random.below(2) === 0 ? new ByHash() : new ByRange(),
     shards: MIN_SHARDS + node.random.below(2),
   }
   const system = await join(node, {}, { seeds: [], membership: withIdleLinks(engine.membership) })

@@ -1,8 +1,9 @@
 import { type AnyRef, actor, type Protocol, type Ref } from '@troupe/core'
 import { watchServices } from '@troupe/core/cluster'
-import { consensus, type Replication } from '@troupe/data'
-import { PrimaryBackup } from '@troupe/strategies/replication'
+import type { Replication } from '@troupe/data'
+import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { linearizable, registerModel } from '@troupe/testkit'
+import { replicationOf } from '../../../packages/data/src/keyspace/strategies.ts'
 import type { InvalidationRequest } from '../../../packages/strategies/src/caching/distributed/messages.ts'
 import { activePassive } from '../../scenarios/active-passive.ts'
 import { asks } from '../../scenarios/asks.ts'
@@ -64,7 +65,7 @@ import { changedJobs, droppedResults, shortLeases, shortPauses, swallowedFailure
 import { type AnyActor, type AnyProtocol, type Mutant, mutant } from './planting.ts'
 
 /** Reports every group as complete, before its copies are. */
-const hasty: Replication = Object.create(consensus(), { settle: { value: async () => true } })
+const hasty: Replication = Object.create(replicationOf(new Majority()), { settle: { value: async () => true } })
 
 /** One planted bug for each family of laws. The comment above each states the law that it breaks. */
 export const catalogue: readonly Mutant[] = [
@@ -305,11 +306,9 @@ export const catalogue: readonly Mutant[] = [
   {
     name: 'backups-not-waited-for',
     scenario: 'primary-backup',
-    planted: replicatedList(
-      'primary-backup',
-      { name: 'hasty', guarantee: new PrimaryBackup().guarantee, acknowledgements: () => 0 },
-      () => 2,
-    ),
+    planted: replicatedList('primary-backup', {
+      strategy: { name: 'hasty', guarantee: new PrimaryBackup().guarantee, acknowledgements: () => 0 },
+    }),
   },
   // Keyspace: a copy is removed only when the others are complete.
   {

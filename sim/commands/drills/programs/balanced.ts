@@ -19,9 +19,7 @@ export function balanced(
     async start(node) {
       const system = await join(node)
       system.register(Thumbnails, system.spawn(serviceNode(thumbnails), { name: 'thumbnails' }))
-      return system.spawn(
-        balancer({ follow: Thumbnails, strategy: (random) => new LeastLoaded(random), idempotent: ['render'] }),
-      )
+      return system.spawn(balancer({ follow: Thumbnails, strategy: new LeastLoaded(), idempotent: ['render'] }))
     },
     request: (service) => service.ask('render'),
     perSecond: 0.6 * capacity,

@@ -1,4 +1,4 @@
-import { actor, protocol, type Random, type Ref } from '@troupe/core'
+import { actor, protocol, type Ref } from '@troupe/core'
 import {
   type BalancingStrategy,
   balancer,
@@ -30,7 +30,7 @@ export function service(changes: Changes): DrillOptions<App> {
         return { kept: find, ...(message && { [message]: find }) } as Record<keyof Search, typeof find>
       })
       system.register(Search, system.spawn(serviceNode(searcher), { name: 'search' }))
-      const strategy = (random: Random): BalancingStrategy => strategyOf(nameOn(node, changes.strategy), random)
+      const strategy = strategyOf(nameOn(node, changes.strategy))
       return { search: system.spawn(balancer({ follow: Search, strategy })), message }
     },
     request: ({ search, message }, index) => search.ask(index % 2 === 0 ? 'kept' : (message ?? 'kept')),
@@ -38,7 +38,7 @@ export function service(changes: Changes): DrillOptions<App> {
   }
 }
 
-function strategyOf(name: Name, random: Random): BalancingStrategy {
+function strategyOf(name: Name): BalancingStrategy {
   if (name === null) return new RoundRobin()
-  return name === 'old' ? new TwoChoices(random) : new LeastLoaded(random)
+  return name === 'old' ? new TwoChoices() : new LeastLoaded()
 }
