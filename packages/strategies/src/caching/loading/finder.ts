@@ -413,7 +413,7 @@ export class Finder {
 
   /** The grace period may have ended during the load. Gets from after its end keep waiting. */
   #fallBack(flight: Flight, fallback: Cached): void {
-    const leftMs = this.#mayBeTooOld(flight.key) ? Number.POSITIVE_INFINITY : this.#entries.leftMs(fallback)
+    const leftMs = this.#entries.leftMs(fallback)
     const waiters = flight.takeWaiting(this.#ctx.clock.now() + leftMs)
     this.#countStale(flight.key, waiters.length)
     for (const waiter of waiters) waiter.found(fallback)
