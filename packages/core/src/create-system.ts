@@ -9,7 +9,6 @@ import { Remoting } from './remoting/remoting.ts'
 import { DIALECT, type Dialect, Feature } from './remoting/wire/dialect.ts'
 import type { ActorSystem } from './system/actor-system.ts'
 import { mustBeAwaited } from './system/awaited.ts'
-import { defaultsOf } from './system/defaults.ts'
 import { LocalSystem } from './system/local-system.ts'
 import type { Member } from './system/members.ts'
 import { PeerChange, RECEPTIONIST_PATH, type ReceptionistSync } from './system/receptionist-sync.ts'
@@ -67,7 +66,6 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     guard: secrets.length > 0 ? new Guard(known, runtime.ids, dialect.versions, cbor) : null,
     rules: membership === null ? null : membershipRules(membership),
     anyMinMembers: membership !== null && membership.seedMajority !== null,
-    rejoinsDespitePeers: defaultsOf(settings.defaults).rejoinsDespitePeers,
     idleLinkMs: membership?.table === undefined ? null : membership.idleLinkMs,
     // Other nodes can send to these paths without a ref.
     exposed: new Set([RECEPTIONIST_PATH, MEMBERSHIP_PATH]),

@@ -74,7 +74,6 @@ export { type BoundedOptions, bounded, type Overflow } from './mailbox/bounded.t
 export type { Mailbox, MailboxStrategy, MessageBacking, MessageHead, Pushed } from './mailbox/mailbox.ts'
 export { type PriorityOptions, priority } from './mailbox/priority.ts'
 export { checkOptions, is, type OptionCheck, requireOptions } from './options.ts'
-export type { SystemOptions } from './released.ts'
 export type { Visitor } from './remoting/clients/admission.ts'
 export { type ExposeOptions, type Exposure, exposed } from './remoting/clients/exposure.ts'
 export { askAll, tellAll } from './remoting/outbound/fan-out.ts'
@@ -101,7 +100,6 @@ export type { Memory, MemoryUse } from './runtime/memory.ts'
 export { drawBelow, hash32, type Random, SeededRandom } from './runtime/random.ts'
 export type { Cancellable, Clock, Runtime, Scheduler } from './runtime/runtime.ts'
 export type { Signals } from './runtime/signals.ts'
-export { type Enforcement, enforcement } from './supervision/enforcement.ts'
 export {
   alwaysRestart,
   alwaysResume,
@@ -124,7 +122,6 @@ export type {
   Supervisor,
 } from './supervision/supervision.ts'
 export type { ActorSystem, ConnectOptions, Extension } from './system/actor-system.ts'
-export type { DefaultsRelease } from './system/defaults.ts'
 export type { SystemEvent, SystemEvents } from './system/events.ts'
 export { extension } from './system/extensions.ts'
 export type { ActorSnapshot, Inspection, InspectOptions, StateLimits } from './system/inspector.ts'

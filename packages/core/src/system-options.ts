@@ -2,7 +2,6 @@ import { isSupervision } from './actor/actor.ts'
 import type { FieldLogger, LogSink } from './actor/logger.ts'
 import type { Discovery } from './cluster/discovery/discovery.ts'
 import {
-  BY_MAJORITY_OF_SEEDS,
   checkMembershipOptions,
   HAS_STATED_SEEDS,
   type MembershipSettings,
@@ -19,8 +18,8 @@ import { MIN_LIMIT_BYTES } from './remoting/wire/dialect.ts'
 import { MAX_MESSAGE_BYTES } from './remoting/wire/envelopes.ts'
 import { realRuntime } from './runtime/host.ts'
 import type { Runtime } from './runtime/runtime.ts'
+import { resumeAfterWork } from './supervision/strategies.ts'
 import type { Supervision } from './supervision/supervision.ts'
-import { type DefaultsRelease, defaultsOf, isDefaultsRelease } from './system/defaults.ts'
 import type { Interceptor } from './system/interceptor.ts'
 import type { MessagePassing } from './system/message-hooks.ts'
 import { OpenListenerError } from './transport/link-errors.ts'
@@ -30,13 +29,6 @@ import type { Transport } from './transport/transport.ts'
 export interface CreateSystemOptions {
   /** The name in logs, events and refusals. It need not be unique. */
   readonly name: string
-  /**
-   * Selects the defaults of a release. Set the newest one in a new program. With `'0.3'` failed actors restart, errors block a run
-   * instead of undoing it, clients see only replied errors, a cluster starts with a majority of its seeds, and a type without a disk is
-   * refused in production. `'0.4'` includes that, but an actor resumes after a failed request, and every member that
-   * is marked as down rejoins. `'0.5'` includes both, keeps an actor's state after any failed handler, and makes drills and reads stricter. Explicit options win. Default: the behaviour of 0.2.
-   */
-  readonly defaults?: DefaultsRelease
   /** Connects the system with other nodes. Default: none, and no other nodes. */
   readonly transport?: Transport
   /** Nodes of different clusters refuse each other. Default `default`. */
@@ -79,8 +71,7 @@ export interface CreateSystemOptions {
   readonly clientRate?: ClientRate | false
   /**
    * The errors whose texts reach clients. With `replied` a client gets only what a handler has replied on purpose, as with
-   * `ctx.replyError`. Any other error reaches it as the code `INTERNAL` and an id that the log has too. Default: `replied` with
-   * `defaults`, over HTTP and for workflows, and otherwise `all`.
+   * `ctx.replyError`. Any other error reaches it as the code `INTERNAL` and an id that the log has too. Default `replied`.
    */
   readonly clientErrors?: 'replied' | 'all'
   /**
@@ -108,7 +99,7 @@ export interface CreateSystemOptions {
   readonly log?: LogSink | FieldLogger | boolean
   /**
    * Supervises actors that are spawned without `supervise`, for example with `alwaysRestart`. Actors of this library have their
-   * own. Default: that of `defaults`, and without it the first failure ends an actor.
+   * own. Default: an actor resumes with its state after a failed handler, timer, pipe or task, and restarts after any other failure.
    */
   readonly supervise?: Supervision
   /**
@@ -185,13 +176,13 @@ export interface CreateSystemOptions {
   /**
    * Stops this node and ends the process when the node is marked as down in its cluster. The status is 1, so that a process
    * manager starts it again. Other systems of the process with `stopOnSignals` stop first. Used with `membership`. Default false:
-   * the node then rejoins as a new member. Before `defaults: '0.4'`, a node without a store stops.
+   * the node then rejoins as a new member.
    */
   readonly exitWhenDown?: boolean
 }
 
 /** Options without a default. */
-type Optional = 'defaults' | 'transport' | 'log' | 'supervise' | 'admit' | 'token' | 'clientErrors'
+type Optional = 'transport' | 'log' | 'admit' | 'token'
 
 /** The options with all defaults. */
 export type Settings = Required<
@@ -234,7 +225,6 @@ const KNOWN = {
   ...REQUIRED,
   transport: is.objectWith('a transport', 'listen', 'dial', 'close'),
   cluster: is.string,
-  defaults: isDefaultsRelease,
   // Checked in `secretsOf`: a message of `checkOptions` would show the value.
   secret: is.anything,
   clientSecret: is.anything,
@@ -307,17 +297,12 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   if (token !== undefined && options.role !== 'client')
     throw new InvalidOptionError('createSystem', 'token', "used together with role: 'client'", '...')
   if (clientRate) requireOptions('clientRate', clientRate, { perSecond: is.number(0.001), burst: is.integer(1) })
-  const { supervise, clientErrors, minMembers, countsOnlySeeds, mayBeSeed } = defaultsOf(options.defaults)
   const listed = 'lookup' in seeds ? [] : seeds
-  const needsMajority = minMembers === 'majority-of-seeds' || BY_MAJORITY_OF_SEEDS in Object(membership)
-  const seedMajority = needsMajority && listed.length > 0 ? majorityOfSeeds(listed) : null
-  const foundingSeeds = countsOnlySeeds && HAS_STATED_SEEDS in options ? [...new Set(listed)] : undefined
-  // Without `SEEDS`, `startNode` guesses a seed.
-  const hasStatedSeeds =
-    listed.length > 0 && (HAS_STATED_SEEDS in options || !(BY_MAJORITY_OF_SEEDS in Object(membership)))
+  const seedMajority = listed.length > 0 ? majorityOfSeeds(listed) : null
+  const foundingSeeds = HAS_STATED_SEEDS in options ? [...new Set(listed)] : undefined
   return {
-    ...(supervise !== undefined && { supervise }),
-    ...(clientErrors !== undefined && { clientErrors }),
+    supervise: resumeAfterWork,
+    clientErrors: 'replied',
     cluster: 'default',
     role: 'node',
     expose,
@@ -347,13 +332,7 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
     ...secretsOf(options),
     name: options.name,
     runtime,
-    membership:
-      membership === false
-        ? null
-        : {
-            ...checkMembershipOptions(membership, seedMajority, foundingSeeds),
-            mayBeSeed: mayBeSeed || hasStatedSeeds,
-          },
+    membership: membership === false ? null : checkMembershipOptions(membership, seedMajority, foundingSeeds),
     exitWhenDown,
     stopOnSignals: stopOnSignals === true ? STOP_SIGNALS : stopOnSignals === false ? [] : stopOnSignals,
   }

@@ -63,8 +63,8 @@ export interface ActorOptions<P> {
    * its own message before its first await only. A bounded or priority mailbox keeps back those that were queued in
    * it before the handler began. Default: none.
    *
-   * After an await, `ctx.ask` cannot tell concurrent handlers apart. With `defaults: '0.4'` it then works like `ref.ask`, and otherwise
-   * it inherits the pending handler's deadline. With a bounded mailbox, at most 128 messages can bypass a pending handler at once.
+   * After an await, `ctx.ask` cannot tell concurrent handlers apart, and works like `ref.ask`.
+   * With a bounded mailbox, at most 128 messages can bypass a pending handler at once.
    */
   readonly interleave?: readonly MessageName<P>[]
   /**

@@ -263,8 +263,7 @@ export interface Context<P> {
   task(work: (signal: AbortSignal) => unknown): void
   /**
    * Sends the result of `work` to this actor as a message. A rejection goes to `onError` as a message with
-   * the error, or fails the actor if there is none. With `defaults: '0.5'` the actor then resumes, and the reply that the calling
-   * handler has deferred fails too.
+   * the error, or fails the actor if there is none. The reply that the calling handler has deferred then fails too.
    */
   pipe<T>(work: Promise<T>, name: NameAccepting<P, T>, onError?: NameAccepting<P, Error>): void
   /** Takes over the answer to the present message: give it later, from anywhere in this incarnation. */

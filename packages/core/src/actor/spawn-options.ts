@@ -37,7 +37,7 @@ const CHECKS = {
 
 /** The supervision of actors that are spawned without one. */
 interface Supervising {
-  readonly supervise: Supervision | undefined
+  readonly supervise: Supervision
 }
 
 /**
@@ -51,8 +51,7 @@ export function checkSpawnOptions(
   system: Supervising,
 ): AnySpawnOptions {
   if (options !== undefined && !isArgsOnly(options)) return checkedSpawnOptions(where, options, actor, system)
-  const supervise = actor.options?.supervise ?? system.supervise
-  return supervise === undefined ? (options ?? NONE) : { ...options, supervise }
+  return { ...options, supervise: actor.options?.supervise ?? system.supervise }
 }
 
 /** The same without a faster way for what most are. @throws {InvalidOptionError | UnknownOptionError} */
@@ -64,8 +63,8 @@ export function checkedSpawnOptions(
 ): AnySpawnOptions {
   checkOptions(where, given, CHECKS)
   const supervise = given?.supervise ?? actor.options?.supervise ?? system.supervise
-  const options = supervise === undefined || given?.supervise !== undefined ? (given ?? NONE) : { ...given, supervise }
-  if (options.restart !== undefined || options.significant === true) checkTogether(where, options)
+  const options = { ...given, supervise }
+  if (options.significant === true) checkSignificant(where, options)
   return options.name === undefined ? options : { ...options, name: segmentOf(options.name) }
 }
 
@@ -76,18 +75,13 @@ function isArgsOnly(options: AnySpawnOptions): boolean {
   return true
 }
 
-/** Rejects options that have no effect without others. */
-function checkTogether(where: string, { supervise, restart, significant }: AnySpawnOptions): void {
-  if (restart !== undefined && supervise === undefined)
-    throw new InvalidOptionError(where, 'restart', 'used together with "supervise"', restart)
-  if (significant !== true) return
+/** Rejects the options with which `significant` has no effect. */
+function checkSignificant(where: string, { supervise, restart, significant }: AnySpawnOptions): void {
   if ((supervise?.shutdown ?? 'never') === 'never')
     throw new InvalidOptionError(where, 'significant', 'false unless "supervise" sets "shutdown"', significant)
   if (restart === 'permanent')
     throw new InvalidOptionError(where, 'significant', 'false when "restart" is permanent', significant)
 }
-
-const NONE: AnySpawnOptions = {}
 
 /** @throws {InvalidOptionError} for what `actor()` did not make: a protocol token, say, or a bare function */
 export function checkActor(where: string, definition: AnyActor): void {

@@ -32,16 +32,6 @@ export function isStopping(ref: AnyRef): boolean {
   return ref instanceof LocalRef && (!(ref.target instanceof Cell) || ref.target.state >= STOPPING)
 }
 
-/**
- * The defaults of an actor's node; undefined if the actor does not run in a node's runtime.
- *
- * @internal for the nodes, pools, fences and caches of `@troupe/strategies`
- */
-export function defaultsAround(self: AnyRef): Cell['host']['defaults'] | undefined {
-  if (!(self instanceof LocalRef) || !(self.target instanceof Cell)) return undefined
-  return self.target.host.defaults
-}
-
 const RETIRE_CHECK_MS = 50
 
 /**

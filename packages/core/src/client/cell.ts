@@ -3,11 +3,12 @@ import type { AnyActor } from '../actor/context.ts'
 import type { AnySpawnOptions } from '../actor/spawn-options.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { TerminationReason } from '../errors.ts'
-import { InvalidOptionError, NameTakenError, NoHandlersError, SystemStoppedError, textsOf, toError } from '../errors.ts'
+import { NameTakenError, NoHandlersError, SystemStoppedError, textsOf, toError } from '../errors.ts'
 import type { Mailbox } from '../mailbox/mailbox.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
-import type { Governed } from '../supervision/enforcement.ts'
+import type { Cohort } from '../supervision/cohort.ts'
 import { MIN_SETUP_BACKOFF_MS } from '../supervision/judge.ts'
+import type { EndingDetails } from '../supervision/states.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED } from '../supervision/states.ts'
 import type { Directive } from '../supervision/supervision.ts'
 import { contextOf } from './context.ts'
@@ -16,6 +17,7 @@ import { goOn, offerTo, put } from './messages.ts'
 import type { Page } from './page.ts'
 import { OfferLine, type QueuedMessage } from './queue.ts'
 import { PageRef, type Target } from './ref.ts'
+import { type Causes, joinsRestart } from './supervision.ts'
 
 /** One incarnation of an actor, which begins with its set-up. */
 export interface Life {
@@ -26,6 +28,8 @@ export interface Life {
   readonly abort: AbortController
   /** Whether it has ever piped a promise. */
   piped?: true
+  /** The number of running tasks. */
+  tasks: number
   /** Its async setup is pending. */
   isSettingUp?: boolean
 }
@@ -48,7 +52,7 @@ export interface Ending {
 }
 
 /** An actor: its state, its queued messages and its handlers. */
-export interface Cell extends Target, Governed<Cell> {
+export interface Cell extends Target {
   readonly page: Page
   /** Null for the actor at the top. */
   readonly parent: Cell | null
@@ -56,10 +60,19 @@ export interface Cell extends Target, Governed<Cell> {
   readonly options: AnySpawnOptions
   readonly ref: PageRef<never>
   state: number
+  /** The number of restarts; null before the first set-up. */
+  restarts: number | null
   /** Runs the set-up, unless that has run. */
   start(): void
+  /** Begins the end of the actor, or of its incarnation. Continues one that is held. */
+  end(towards: number, how?: EndingDetails & { reason?: 'failed' }): void
+  /** Fails the actor from outside its handlers. */
+  fail(error: Error, how: Causes): void
   spawn(actor: AnyActor, options: AnySpawnOptions): Cell
   readonly children: Cell[]
+  /** The cohorts of its children, by their supervision; a child without a cohort is its own key. */
+  readonly cohorts: Map<unknown, Cohort<Cell>>
+  readonly keepsChildren: boolean
   readonly watchers: Set<Watcher>
 
   /** The mailbox given at spawn. Null for an unbounded first-in, first-out queue. */
@@ -100,11 +113,9 @@ export interface Cell extends Target, Governed<Cell> {
 export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options: AnySpawnOptions): Cell {
   const uid = page.nextUid()
   const path = parent ? `${parent.ref.path}/${options.name ?? `$${uid}`}` : '/user'
-  const { supervise, mailbox } = options
+  const { mailbox } = options
   if (parent && parent.state >= RESTARTING) throw new SystemStoppedError(parent.ref.path, 'spawn')
   if (options.name && parent?.children.some(({ ref }) => ref.path === path)) throw new NameTakenError(path)
-  if (supervise && !supervise.enforcement)
-    throw new InvalidOptionError('spawn', 'supervise', 'a strategy with an "enforcement"', supervise)
   const cell: Cell = {
     page,
     parent,
@@ -158,7 +169,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
   const ref = new PageRef<never>(page, cell, path, uid)
   parent?.children.push(cell)
   // The siblings are being restarted: it starts with them.
-  if (supervise?.enforcement?.joins(cell)) end(cell, RESTARTING)
+  if (joinsRestart(cell)) end(cell, RESTARTING)
   // Children spawned in a set-up start before any message is handled.
   if (page.running?.handlers === NO_HANDLERS) page.step(cell.start)
   else page.post(cell.start)

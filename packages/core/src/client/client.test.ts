@@ -72,13 +72,6 @@ interface Parser {
   repeat: () => void
 }
 
-test('spawn in a page rejects a supervision without its enforcement', async (t) => {
-  const system = await createSystem({ name: 'page', runtime: manualRuntime() })
-  const supervise = { name: 'mine', supervise: () => ({ decide: () => ({}) as never }) }
-
-  t.throws(() => system.spawn(counter, { supervise }), { instanceOf: InvalidOptionError, message: /enforcement/ })
-})
-
 test('a message ends the wait of an actor of a page that a request has failed, unless that was stashed', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'page', runtime, log: false })

@@ -1,6 +1,6 @@
 import { abortable, sleep } from '../actor/ask/abort-signals.ts'
 import type { AskOptions } from '../actor/ask/ask.ts'
-import { interruptionOf, refuse } from '../actor/ask/ask-failure.ts'
+import { failFor, interruptionOf, refuse } from '../actor/ask/ask-failure.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { SubscribeOptions } from '../actor/cell/cell-host.ts'
 import { drains, type StopOptions } from '../actor/cell/life.ts'
@@ -21,10 +21,11 @@ import {
 } from '../errors.ts'
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
-import { STOPPING } from '../supervision/states.ts'
+import { RUNNING, STOPPING } from '../supervision/states.ts'
 import type { Cell, Life } from './cell.ts'
 import { attempt, fail, notify, putOwn, stop } from './life.ts'
 import { unstash } from './messages.ts'
+import type { QueuedMessage } from './queue.ts'
 import { goneRef, PageRef } from './ref.ts'
 
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -34,7 +35,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { page, ref, restarts } = cell
   const { path, uid } = ref
   const { clock, random } = page.runtime
-  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController() }
+  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), tasks: 0 }
   cell.life = life
   const isLive = (): boolean => cell.life === life
   const check = (action: string): void => {
@@ -50,12 +51,23 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     life.ends.delete(key)
     task?.()
   }
-  const piped = (message: string, payload: unknown): void => {
-    if (isLive()) putOwn(cell, message, payload, isLive)
-    else page.report({ type: 'stale-result', path })
+  /** The message whose deferred reply fails with a pipe or a task that starts now. After an await, other code may be the caller. */
+  const currentRequest = (): QueuedMessage | undefined => {
+    const hasOtherCode = cell.actor.options?.interleave || life.tasks > 0
+    if (hasOtherCode && page.running !== cell) return undefined
+    return cell.at?.request ?? cell.at ?? undefined
   }
-  const failWith = (reason: unknown, byWork = true): void => {
-    if (isLive() && interruptionOf(reason, null, life.abort.signal) === null) fail(cell, toError(reason), { byWork })
+  const piped = (message: string, payload: unknown, request?: QueuedMessage): void => {
+    if (!isLive()) page.report({ type: 'stale-result', path })
+    else if (cell.state < STOPPING) cell.put({ message, payload, own: true, origin: null, begin: isLive, request })
+  }
+  /** Fails the actor, unless the incarnation has ended or its stop has caused the error. */
+  const failWith = (error: Error, byWork: boolean): void => {
+    if (isLive() && interruptionOf(error, null, life.abort.signal) === null) fail(cell, error, { byWork })
+  }
+  const workFailed = (error: Error, request: QueuedMessage | undefined): void => {
+    failWith(error, true)
+    if (cell.state === RUNNING) request?.failReply?.(error)
   }
 
   const start = (key: unknown, isRepeated: boolean, ms: number, message: string, payload: unknown): Cancellable => {
@@ -195,6 +207,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     ask: (target: Ref<AnyProtocol>, message: string, payload?: unknown, options?: AskOptions) => {
       // Balancers have `ask` too, and are not refs of this system.
       if (typeof target?.ask !== 'function') throw new InvalidOptionError('ctx.ask', 'ref', 'a ref', target)
+      // After an await any pending handler may be the caller, and the deadline of one request must not end another.
+      if (cell.busy && cell.pending.size > 1) return target.ask(message, payload, options)
       const { running } = page
       page.running = cell
       try {
@@ -219,12 +233,21 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       return Forwarded.instance
     },
     unstash: () => unstash(cell),
-    task: (work: (signal: AbortSignal) => unknown) => void attempt(() => work(life.abort.signal), failWith),
+    task: (work: (signal: AbortSignal) => unknown) => {
+      const request = currentRequest()
+      life.tasks++
+      void attempt(
+        () => work(life.abort.signal),
+        (error) => workFailed(error, request),
+      ).then(() => life.tasks--)
+    },
     pipe: (work: Promise<unknown>, message: string, onError?: string) => {
+      const request = currentRequest()
       life.piped = true
       void work.then(
-        (value) => piped(message, value),
-        (reason) => (onError === undefined ? failWith(reason) : piped(onError, toError(reason))),
+        (value) => piped(message, value, request),
+        (reason) =>
+          onError === undefined ? workFailed(toError(reason), request) : piped(onError, toError(reason), request),
       )
     },
     reply: (): Deferred<unknown> => {
@@ -239,6 +262,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
         resolve: (value) => take()?.settle(value),
         reject: (error) => refuseTo(take(), error),
       }
+      if (origin)
+        cell.at!.failReply = (error) => {
+          const taken = take()
+          if (taken) failFor(taken, error)
+        }
       life.ends.set(reply, () => take()?.abandoned('stopped'))
       return reply
     },

@@ -12,6 +12,7 @@ import { clientUid } from '../remoting/handshake/proofs.ts'
 import { pageRuntime } from '../runtime/host.ts'
 import { type Cancellable, runDue } from '../runtime/runtime.ts'
 import { STOPPED } from '../supervision/states.ts'
+import { resumeAfterWork } from '../supervision/strategies.ts'
 import { ActorLog, Mistakes } from '../system/actor-log.ts'
 import type { ActorSystem, ConnectOptions } from '../system/actor-system.ts'
 import { SystemEvents } from '../system/events.ts'
@@ -42,6 +43,7 @@ export type ClientSystem = Pick<
   | 'connect'
   | 'after'
   | 'stop'
+  | typeof Symbol.asyncDispose
 >
 
 /** Options of {@link createSystem} for a page. Only `name` is required. */
@@ -95,11 +97,9 @@ const TIMES = {
  * A page's system differs from a node's system in these ways:
  * - It has no `inspect`, `snapshot`, `suspend`, `resume`, `stats`, `extension`, `onStop` or `members`.
  * - It does not support the options `interceptors`, `messages`, `diagnostics`, `membership`, `expose` and `stopOnSignals`.
- * - It has no `defaults`. Of those only `supervise: alwaysRestart` concerns a page, and not every page should bundle it.
  * - `seeds` must be a list of addresses.
  * - `secret` must be `proofs('...')`, so that pages without a secret do not bundle the authentication code.
  * - It does not emit the events `high-water`, `slow-turn`, `stuck-handler`, `ask-cycle` and `system-backlog`.
- * - Custom supervision must include `enforcement` from `troupe`, as the built-in strategies do.
  * - Actors yield after each message, and large messages are sent one at a time.
  * - `AskError` and `OfferError` give only a one-word reason.
  * - `disconnectGraceMs` defaults to 60,000, to match the server's `clientGraceMs`.
@@ -113,7 +113,6 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     cluster: is.string,
     runtime: is.object,
     supervise: isSupervision,
-    defaults: () => 'omitted in a page; pass supervise: alwaysRestart',
     log: (value) => (typeof value === 'boolean' ? null : is.function(value) && 'true, false, or a function'),
     secret: is.function,
     token: (value) => (typeof value === 'string' ? null : is.function(value) && 'a string or a function'),
@@ -174,7 +173,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     runtime,
     askTimeoutMs,
     stopTimeoutMs,
-    supervise: settings.supervise,
+    supervise: settings.supervise ?? resumeAfterWork,
     after,
     registry: registryOf(uid, after, {
       isReachable: (node) => node === uid || (servers?.peers ?? []).some((peer) => peer.uid === node),
@@ -291,6 +290,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       })()
       return stopping
     },
+    [Symbol.asyncDispose]: (): Promise<void> => system.stop(),
   }
   return system as unknown as ClientSystem
 }

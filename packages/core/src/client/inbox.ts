@@ -228,7 +228,6 @@ function causeOf(error: Error): Envelope {
 export function failWith(origin: Origin, asked: string, failure: Envelope): void {
   const [reason, message, name, code, retryable] = failure as [string, string, string, string | null, number?]
   const [how, why] = reason.split(':') as [string, never]
-  // Nodes of preview 1 send no cause unless a handler has failed.
   const cause = name ? new ReplyError(message, name, code, undefined, !!retryable) : undefined
   if (how === 'handler') origin.fail(new ActorFailedError(asked, message, name, code), how)
   else if (how === 'refused') origin.fail(cause ?? new ReplyError(message, name, code), how)

@@ -1,12 +1,10 @@
 import { CHILD_FAILED } from '../actor/protocol.ts'
-import { toError } from '../errors.ts'
-import type { Cohort } from '../supervision/cohort.ts'
-import type { Causes } from '../supervision/enforcement.ts'
-import { IN_A_TURN, isInSetup, MIN_SETUP_BACKOFF_MS } from '../supervision/judge.ts'
+import { toError, UnexpectedStopError } from '../errors.ts'
+import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
-import { UNSUPERVISED } from '../supervision/supervision.ts'
 import type { Cell, Ending, Life } from './cell.ts'
 import { next, refuse, takeBack } from './queue.ts'
+import { type Causes, cohortOf, endsParent, judgeFailure } from './supervision.ts'
 
 /** An object without handlers. Its inherited members are no messages either. */
 export const NO_HANDLERS: Readonly<Record<string, unknown>> = {}
@@ -29,33 +27,11 @@ export function fail(cell: Cell, error: Error, how: Causes = {}): void {
 /** Handles an error of a handler or a set-up. */
 export function failed(cell: Cell, error: Error, how: Causes = {}): void {
   const { page, parent, options, state, restarts, ref } = cell
-  const { supervise } = options
-  const isOver = parent === null || state !== RUNNING
-  if (!isOver && supervise?.enforcement) return void supervise.enforcement.judge(cell, error, how)
-  // The actor at the top has no parent to decide. An end that has begun goes on.
+  if (parent !== null && state === RUNNING) return void judgeFailure(cell, error, how)
+  // The actor at the top has no parent to decide. An end that has begun continues.
   const directive = parent === null ? 'resume' : state === RESTARTING ? 'restart' : 'stop'
-  const { escalations = 0, message } = how
-  page.report({
-    type: 'actor-failed',
-    path: ref.path,
-    protocol: cell.actor.id,
-    supervision: supervise?.name ?? 'stop',
-    restarts: restarts!,
-    error,
-    directive,
-    delayMs: 0,
-    escalations,
-    message,
-    ...(isInSetup({ ...IN_A_TURN, ...how }) && { inSetup: true }),
-  })
-  if (isOver) return
-  if (!(CHILD_FAILED in parent.handlers)) page.warnOnce('unsupervised', ref.path, UNSUPERVISED)
-  end(cell, STOPPING, { reason: 'failed', byItself: true, failure: { error, directive } })
-}
-
-/** The siblings that stop and restart together with it. Undefined without supervision. */
-function cohortOf(cell: Cell): Cohort<Cell> | undefined {
-  return cell.options.supervise?.enforcement?.cohortOf(cell)
+  const standing = { path: ref.path, supervision: options.supervise?.name ?? 'stop', restarts: restarts! }
+  reportFailure({ host: page, standing, protocol: cell.actor.id }, error, directive, 0, { ...IN_A_TURN, ...how })
 }
 
 // End
@@ -74,7 +50,7 @@ export function stop(cell: Cell, isDraining = false, byItself = false): void {
   } else if (byItself && cell.options.restart === 'permanent') {
     // A permanent actor must not stop by itself. If it does so in its set-up, it waits before the next one.
     const minDelayMs = cell.handlers === NO_HANDLERS ? MIN_SETUP_BACKOFF_MS : 0
-    cell.options.supervise!.enforcement!.stoppedItself(cell, minDelayMs)
+    fail(cell, new UnexpectedStopError(cell.ref.path), { ...BY_ITSELF, minDelayMs })
   } else {
     // Its children stop at once, too.
     if (cell.ending) cell.ending.isDraining = false
@@ -169,7 +145,7 @@ function over(cell: Cell, ending: Ending): void {
   takeBack(cell)
   if (cell.state === STOPPING) return void gone(cell, ending)
   cell.isParked = true
-  cohortOf(cell)?.down()
+  cohortOf(cell).down()
 }
 
 function endResources(life: Life | null): void {
@@ -197,7 +173,7 @@ function gone(cell: Cell, { reason, failure, byItself }: Ending): void {
   // Frees the name and the registrations before watchers are told, so that a successor can take them.
   // The last child stops first, so it is found at once.
   parent?.children.splice(parent.children.lastIndexOf(cell), 1)
-  const cohort = cohortOf(cell)
+  const cohort = parent && cohortOf(cell)
   cohort?.down()
   page.registry.unregister(ref)
   page.known.delete(uid)
@@ -205,9 +181,8 @@ function gone(cell: Cell, { reason, failure, byItself }: Ending): void {
   if (parent === null) return
   const tell = (): unknown => failure && tellFailure(parent, { ref, ...failure })
   // By then the siblings that stop with it are gone, and their names are free.
-  if (cohort) cohort.afterwards(tell)
-  else tell()
-  if (byItself && parent.state < STOPPING && options.supervise?.enforcement?.endsParent(cell)) stop(parent, false, true)
+  cohort!.afterwards(tell)
+  if (byItself && parent.state < STOPPING && endsParent(cell)) stop(parent, false, true)
   goOnEnding(parent)
 }
 

@@ -6,6 +6,7 @@ import { RUNNING, STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import { fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
 import { join, next, type Offer, offering, type QueuedMessage, sift, takeBack } from './queue.ts'
+import { cohortOf } from './supervision.ts'
 
 /** Maximum of messages in `interleave` that pass a bounded mailbox. */
 const MAX_BESIDE = 128
@@ -64,7 +65,8 @@ export function offerTo(cell: Cell, queued: QueuedMessage, offer: Offer): void {
 
 /** Schedules a turn for each of the next messages that can be handled now. */
 export function goOn(cell: Cell): void {
-  if (cell.isParked) cell.options.supervise?.enforcement?.wanted(cell)
+  // Not inside of the sender's `tell`.
+  if (cell.isParked) cell.page.step(() => cohortOf(cell).wanted())
   if (!isUp(cell)) return
   const ready = cell.beside.length + (cell.busy ? 0 : cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0))
   while (cell.visits < ready && cell.visits < MAX_VISITS) {
@@ -149,6 +151,7 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
       if (origin) failFor(origin, error)
       // A stashed message comes again.
       failed(cell, error, { byWork: true, byRequest: !queued.own && !cell.stash.length, message: queued.message })
+      if (cell.state === RUNNING) (queued.request ?? queued).failReply?.(error)
     } else origin?.abandoned(interruption, error)
   }
   goOnEnding(cell)

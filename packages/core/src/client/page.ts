@@ -15,7 +15,7 @@ export interface Page extends Turns {
   readonly runtime: Runtime
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
-  readonly supervise: Supervision | undefined
+  readonly supervise: Supervision
   readonly registry: Registry
   /** Actors that other nodes have a ref of, by uid. Other nodes reach only these. */
   readonly known: Map<number, Cell>

@@ -8,6 +8,10 @@ export interface QueuedMessage extends MessageBacking {
   readonly payload: unknown
   /** Gets the answer. Null for a tell, and once the handler has passed the origin on. */
   origin: Origin | null
+  /** Fails the reply that its handler has deferred, unless that was given. */
+  failReply?(error: Error): void
+  /** For the result of a pipe: the message whose handler has started that pipe. */
+  readonly request?: QueuedMessage | undefined
   /** Called before the handler of an own message. @returns false if it was cancelled */
   begin?(): boolean
   /** Called when the message leaves the mailbox. */

@@ -18,7 +18,7 @@ import {
   viewItem,
 } from './forms.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
-import { hasHalves, putHalves } from './text.ts'
+import { putHalves } from './text.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
 /** Size of the blocks that values are written into, in bytes. A larger value gets a block of its own. */
@@ -426,7 +426,7 @@ function writeLongText(text: string, from: number): number {
   const start = at + guess
   const written =
     node === null ? utf8.encodeInto(text, bytes.subarray(start)).written : node.utf8Write(text, start, 3 * length)
-  if (written !== length && hasHalves(text)) {
+  if (written !== length && !text.isWellFormed()) {
     traits |= HALVES
     putHalves(text, bytes, start)
   }

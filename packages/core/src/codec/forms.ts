@@ -1,6 +1,5 @@
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { NotSerializableError, toError } from '../errors.ts'
-import { hasHalves } from './text.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
 /** Makes the content of a ref's tag. */
@@ -87,7 +86,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
 
   const visit = (value: unknown, depth: number): unknown => {
     if (depth > MAX_DEPTH) throw new Refusal(`nested deeper than ${MAX_DEPTH}`)
-    if (typeof value === 'string') halves ||= hasHalves(value)
+    if (typeof value === 'string') halves ||= !value.isWellFormed()
     if (typeof value === 'function' || typeof value === 'symbol') throw new Refusal(`a ${typeof value}`)
     // One more bit, for the sign.
     if (typeof value === 'bigint' && BigInt.asIntN(8 * MAX_BIGINT_BYTES + 1, value) !== value)
@@ -131,7 +130,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
       // JSON leaves functions out, and a copy made by `toJSON` may have this one.
       if (isJson && key === 'toJSON') continue
       path.push(`.${key}`)
-      halves ||= hasHalves(key)
+      halves ||= !key.isWellFormed()
       fields.set(key, visit(value[key as keyof typeof value], depth + 1))
       path.pop()
     }

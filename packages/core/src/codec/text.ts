@@ -9,20 +9,10 @@ const encoder = new TextEncoder()
 // Keeps a byte order mark at the start of a text.
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-const { isWellFormed } = String.prototype as { isWellFormed?: (this: string) => boolean }
-
-/**
- * Whether a text may have half of a surrogate pair. Browsers of before 2023 cannot tell, so it is true for any text
- * there.
- */
-export function hasHalves(text: string): boolean {
-  return !isWellFormed?.call(text)
-}
-
 /** Encodes a text, such that {@link textOf} returns the same text. */
 export function bytesOf(text: string): Uint8Array<ArrayBuffer> {
   const bytes = encoder.encode(text)
-  if (hasHalves(text)) putHalves(text, bytes, 0)
+  if (!text.isWellFormed()) putHalves(text, bytes, 0)
   return bytes
 }
 

@@ -46,7 +46,6 @@ export { mustBeAwaited } from '../system/awaited.ts'
 // For sim
 
 export { remoteIdOf } from '../actor/ref.ts'
-export { defaultsReleases } from '../system/defaults.ts'
 
 // For strategies
 
@@ -60,7 +59,7 @@ export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
 export { waitingFor } from '../actor/cell/resources.ts'
 export { isRestarting, overloadOf } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
-export { defaultsAround, isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
+export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
 export { Cbor } from '../codec/cbor.ts'
 export { arrayOf, kindOf, REFUSED, Tagged, viewItem } from '../codec/forms.ts'
@@ -76,7 +75,6 @@ export { logOf } from '../system/actor-log.ts'
 
 export { isInGrace } from '../runtime/grace.ts'
 export { withoutIsolation } from '../runtime/isolation.ts'
-export { isDefaultsRelease } from '../system/defaults.ts'
 export type { Defect } from '../system/status-parts.ts'
 
 // For transport-ws

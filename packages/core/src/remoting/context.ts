@@ -48,7 +48,6 @@ export interface RemotingSettings extends AnnouncedSettings {
   readonly admit?: Admit | undefined
   /** The token that this system sends as a client. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
-  readonly clientErrors?: 'replied' | 'all' | undefined
   /** Secrets that let in clients only. */
   readonly clientSecrets: readonly Uint8Array[]
   /** Makes a client log a warning. */
@@ -70,8 +69,6 @@ export interface RemotingSettings extends AnnouncedSettings {
   /** The same for clients. */
   readonly clientGraceMs: number
   readonly reconnectMinMs: number
-  /** See `Defaults`. */
-  readonly rejoinsDespitePeers: boolean
   /** A link to a member of the same table closes after this time without a message. Null without a member table. */
   readonly idleLinkMs: number | null
   /** The membership, which decides when a lost peer counts as down. Null: the grace periods alone decide. */

@@ -17,8 +17,6 @@ interface Hooks {
 }
 
 interface Storage {
-  /** The key of its value on a resource, before Node 24. */
-  readonly kResourceStore?: symbol
   run<T>(store: unknown, task: () => T): T
   getStore(): unknown
   disable(): void
@@ -179,7 +177,6 @@ function runUnhooked(task: () => void): void {
   if (!asyncContext.isChanged) unchanged = resource
 }
 
-/** Before Node 24, `enterWith` writes to the current resource, so each task needs a new one. */
 function runIn<T>(inherited: Resource | null, task: () => T): T {
   if (hooks === undefined || asyncContext.isSuspended) return runInScope(undefined, task)
   const resource = inherited === null ? emptyResource() : inherited.runInAsyncScope(newResource)
@@ -247,11 +244,10 @@ function emptyResource(): Resource {
   return canErase() ? erased(newResource()) : imported!.runInAsyncScope(newResource)
 }
 
-/** Node has no public way to drop the values that a resource has inherited: `kResourceStore` before Node 24, and `context_frame` since. */
+/** Node has no public way to drop the values that a resource has inherited: they are its `context_frame`. */
 function erased(resource: Resource): Resource {
   for (const key of Object.getOwnPropertySymbols(resource))
-    if (key.description === 'kResourceStore' || key.description === 'context_frame')
-      Reflect.set(resource, key, undefined)
+    if (key.description === 'context_frame') Reflect.set(resource, key, undefined)
   return resource
 }
 
@@ -262,10 +258,7 @@ function canErase(): boolean {
 
 function erasesProbe(): boolean {
   const probe = new hooks!.AsyncLocalStorage()
-  const key = probe.kResourceStore
-  // Before Node 24, a `run` would enable the hooks of promises, which slow down the whole process.
-  if (typeof key === 'symbol') return !Reflect.get(erased(Object.assign(newResource(), { [key]: true })), key)
-  // On Node 24, `run` leaves an entry in the context of its caller.
+  // `run` leaves an entry in the context of its caller.
   const isErased = newResource().runInAsyncScope(() =>
     probe.run(true, () => erased(newResource()).runInAsyncScope(() => probe.getStore() === undefined)),
   )

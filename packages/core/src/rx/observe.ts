@@ -244,7 +244,7 @@ class Observation {
       if (event.type !== 'peer-lost' && event.type !== 'peer-up') return
       if (this.#over || this.#hasLastTotal || event.peer.uid !== innerRef(this.#source).nodeUid) return
       if (event.type === 'peer-lost') this.#isInDoubt = true
-      // A publisher of 0.4.0 does not introduce itself, and a router might pass the request to another one.
+      // A router might pass the request to another publisher, so it goes only to one that has answered itself.
       else if (this.#isInDoubt && this.#awaitsTotal) this.#joinAfter(0, observer)
     })
   }

@@ -19,9 +19,9 @@ export type Output<T> = (request: OutputRequest<T>) => void
 export interface OutputRequest<T> {
   readonly step: 'join' | 'leave' | 'gone' | 'resume'
   readonly observer: Ref<OutputObserver<T>> | null
-  /** Whether the observer reads numbered values. Those of 0.2.0 and earlier do not. */
-  readonly numbered?: boolean
-  /** The `identityOf` the ref that the observer has asked. Those of 0.4.0 and earlier send none. */
+  /** Set in each request to join, because a publisher of 0.5.0 numbers its values only then. */
+  readonly numbered?: true
+  /** The `identityOf` the ref that the observer has asked. Set in each request to join. */
   readonly asked?: string
 }
 
@@ -255,12 +255,12 @@ class OutputPublisher implements Publisher<unknown> {
   }
 
   /** @returns for a numbered subscription, the uid of the actor that sends a total when it terminates */
-  #handle({ step, observer, numbered, asked }: OutputRequest<unknown>): number | typeof FORWARDED | undefined {
+  #handle({ step, observer, asked }: OutputRequest<unknown>): number | typeof FORWARDED | undefined {
     if (observer === null) return void this.#changed()
     if (step === 'join') {
       const { self } = this.#ctx
-      const isNumbered = numbered === true && innerRef(observer).nodeUid !== innerRef(self).nodeUid
-      const isForwarded = asked !== undefined && asked !== identityOf(self)
+      const isNumbered = innerRef(observer).nodeUid !== innerRef(self).nodeUid
+      const isForwarded = asked !== identityOf(self)
       if (isForwarded) introduce(self, observer)
       this.#join(new Observing(observer, isNumbered))
       if (isForwarded) return FORWARDED

@@ -7,7 +7,6 @@ import { InvalidOptionError, StaleContextError, UnexpectedStopError } from '../e
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { refusal, timePasses, watchEnds, world } from '../testing/world.ts'
-import { enforcement } from './enforcement.ts'
 import { oneForAll, oneForOne, restForOne } from './strategies.ts'
 import type { Failure, Supervision } from './supervision.ts'
 
@@ -159,7 +158,6 @@ test('a transient actor that stops itself stays stopped; at its restart limit it
 test('a temporary actor stops when it fails, even if its supervision decides to restart it', async (t) => {
   const stubborn: Supervision = {
     name: 'stubborn',
-    enforcement,
     supervise: () => ({ decide: () => ({ directive: 'restart', delayMs: 0, limitReached: false }) }),
   }
   for (const supervise of [atOnce, stubborn]) {
@@ -179,7 +177,6 @@ test('a resume decision stops a permanent actor that stopped itself', async (t) 
   const seen: Failure[] = []
   const resuming: Supervision = {
     name: 'resuming',
-    enforcement,
     supervise: () => ({
       decide: (failure) => {
         seen.push(failure)

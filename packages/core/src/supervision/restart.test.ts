@@ -12,7 +12,6 @@ import type { SystemEvent } from '../system/events.ts'
 import { LocalSystem } from '../system/local-system.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import { refusal, timePasses, watchEnds, world } from '../testing/world.ts'
-import { enforcement } from './enforcement.ts'
 import {
   alwaysRestart,
   alwaysResume,
@@ -154,8 +153,8 @@ test('an error in a supervisor stops its actor, and the node continues', async (
   const { runtime, system, events } = await world()
   const failing: Supervision[] = [
     oneForOne({ decide: () => boom() }),
-    { name: 'broken', enforcement, supervise: () => boom() },
-    { name: 'broken', enforcement, supervise: () => ({ decide: () => boom() }) },
+    { name: 'broken', supervise: () => boom() },
+    { name: 'broken', supervise: () => ({ decide: () => boom() }) },
   ]
 
   for (const supervise of failing) {
@@ -910,7 +909,7 @@ test('an invalid decision of a supervisor stops the actor and is reported', asyn
   ]
   for (const decision of nonsense) {
     const { runtime, system, events } = await world()
-    const supervise: Supervision = { name: 'odd', enforcement, supervise: () => ({ decide: () => decision as never }) }
+    const supervise: Supervision = { name: 'odd', supervise: () => ({ decide: () => decision as never }) }
     const ref = system.spawn(
       actor(protocol<{ fail: () => void }>('failing'), () => ({
         fail: () => {

@@ -2,7 +2,6 @@ import { isOverloaded, read } from '../errors.ts'
 import { checkOptions, defined, is } from '../options.ts'
 import { backoffMs } from '../runtime/backoff.ts'
 import type { Random } from '../runtime/random.ts'
-import { enforcement } from './enforcement.ts'
 import { MIN_SETUP_BACKOFF_MS } from './judge.ts'
 import {
   type Decision,
@@ -99,7 +98,6 @@ function restarting(where: string, name: string, scope: Scope, options: Supervis
     name,
     scope,
     shutdown: settings.shutdown ?? 'never',
-    enforcement,
     supervise: () => new Restarts(settings),
   }
 }
@@ -238,9 +236,8 @@ const IN_ADVANCE_MS = 1_000
 
 /**
  * Restarts an actor however often it fails: no request and no outage ends it. It restarts as soon as a message waits, so bad
- * requests do not delay others, unless there are more than 1,000 of them in a second. Otherwise it waits for 100 ms at first, and for up to 1 s later. After the failure of a set-up, a
- * tick or a task it always waits. Services that the library hosts, such as those behind a `node`, have this by default
- * before `defaults: '0.4'`.
+ * requests do not delay others, unless there are more than 1,000 of them in a second. Otherwise it waits for 100 ms at first, and
+ * for up to 1 s later. After the failure of a set-up, a tick or a task it always waits.
  *
  * ```ts
  * const system = await createSystem({ name: 'a', supervise: alwaysRestart })
@@ -248,7 +245,6 @@ const IN_ADVANCE_MS = 1_000
  */
 export const alwaysRestart: Supervision = {
   name: 'one-for-one',
-  enforcement,
   supervise() {
     const restarts = withWaits.supervise()
     let paidUntilMs = Number.NEGATIVE_INFINITY
@@ -274,17 +270,9 @@ const RESUME: Decision = { directive: 'resume', delayMs: 0, limitReached: false 
 export const alwaysResume: Supervision = /* @__PURE__ */ resuming('always-resume', isByMessage)
 
 /**
- * The supervision of `defaults: '0.4'`. A restart after a failed request would block the mailbox until all pending handlers have ended,
- * and discard deferred replies and children. Other failures need the restart: it replaces a dead task or an overdue handler.
- */
-export const resumeAfterRequest: Supervision = /* @__PURE__ */ resuming(
-  'resume-after-request',
-  ({ byRequest }) => byRequest === true,
-)
-
-/**
- * The supervision of `defaults: '0.5'`. It restarts only an actor that cannot continue, as after a failed setup or an overdue handler,
- * and one that a link, a mailbox or a child's supervision is meant to fail.
+ * The default supervision. It restarts only an actor that cannot continue, as after a failed setup or an overdue handler, and one
+ * that a link, a mailbox or a child's supervision is meant to fail. A restart after a failed request would block the mailbox until
+ * all pending handlers have ended, and discard deferred replies and children.
  */
 export const resumeAfterWork: Supervision = /* @__PURE__ */ resuming(
   'resume-after-work',
@@ -294,7 +282,6 @@ export const resumeAfterWork: Supervision = /* @__PURE__ */ resuming(
 function resuming(name: string, resumes: (failure: Failure) => boolean): Supervision {
   return {
     name,
-    enforcement,
     supervise() {
       const restarts = alwaysRestart.supervise()
       return { decide: (failure) => (resumes(failure) ? RESUME : restarts.decide(failure)) }
@@ -307,9 +294,8 @@ function isByMessage({ ended, inSetup = false, escalations = 0 }: Failure): bool
   return !ended && !inSetup && escalations === 0
 }
 
-/** Stops a child that fails. This is the default. */
+/** Stops an actor at its first failure. */
 export const stopOnFailure: Supervision = {
   name: 'stop',
-  enforcement,
   supervise: () => ({ decide: () => STOP }),
 }

@@ -1,6 +1,5 @@
 import { InvalidOptionError } from '../errors.ts'
 import type { Random } from '../runtime/random.ts'
-import type { Enforcement } from './enforcement.ts'
 
 /**
  * How a parent supervises children: given at spawn, and shared by any number of them. Siblings with the same object are a
@@ -13,11 +12,6 @@ export interface Supervision {
   readonly scope?: Scope
   /** Default `never`. */
   readonly shutdown?: Shutdown
-  /**
-   * The code that carries out decisions in browsers: {@link enforcement}. Each supervision brings it, so that a page without
-   * one need not load it.
-   */
-  readonly enforcement?: Enforcement
   /** Makes a supervisor with its own count of restarts, for one child or for a cohort of one parent. */
   supervise(): Supervisor
 }
@@ -124,10 +118,6 @@ export function checkDecision(decision: Decision): Decision {
     untilMessage: untilMessage === true,
   }
 }
-
-/** The log line of an actor that its first failure has ended, because nothing supervises it. */
-export const UNSUPERVISED: string =
-  'has stopped because it is not supervised; pass `supervise: alwaysRestart` to spawn or createSystem'
 
 /** System events about failures and decisions. */
 export type SupervisionEvent =

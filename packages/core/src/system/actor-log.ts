@@ -7,7 +7,7 @@ import type { SupervisionEvent } from '../supervision/supervision.ts'
 /** At most so many different mistakes of one kind are logged: another node may send any number of wrong names. */
 const MAX_MISTAKES = 100
 
-export type MistakeKind = 'connection' | 'unawaited' | 'unhandled' | 'unsupervised'
+export type MistakeKind = 'connection' | 'unawaited' | 'unhandled'
 
 /** The mistakes of a program that were logged: each is logged once, because a loop would fill the log. */
 export class Mistakes {

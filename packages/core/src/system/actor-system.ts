@@ -102,6 +102,8 @@ export interface ActorSystem {
    * extensions. Never rejects: a step that fails or exceeds its time limit is reported, and the stop continues. Later calls join the same stop.
    */
   stop(): Promise<void>
+  /** Stops the system, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
   /**
    * Runs `task` in a phase of the stop, concurrently with the others of that phase. If it fails or exceeds
    * `stopPhaseTimeoutMs`, that is reported as the event `stop-task-failed`, and the stop continues.

@@ -11,7 +11,6 @@ export type SystemInternals = Pick<
   | 'certificateRefusals'
   | 'declareDown'
   | 'declareStore'
-  | 'defaults'
   | 'hasMemberTable'
   | 'lacksWaitReports'
   | 'clientKey'

@@ -43,7 +43,6 @@ import type { CertificateRefusal } from '../transport/certificate-refusals.ts'
 import { systemLogs } from './actor-log.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
-import { type Defaults, type DefaultsRelease, defaultsOf } from './defaults.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
@@ -60,11 +59,10 @@ import { type StopPhase, StopPhases } from './stop-phases.ts'
 /** The checked options of `createSystem` that a system needs, with or without a transport. */
 interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
   readonly name: string
-  readonly defaults?: DefaultsRelease
   readonly role: 'node' | 'client'
   readonly runtime: Runtime
   readonly log?: LogSink | FieldLogger | boolean
-  readonly supervise?: Supervision
+  readonly supervise: Supervision
   readonly diagnostics: boolean
   readonly askTimeoutMs: number
   readonly inheritContext: boolean
@@ -79,7 +77,7 @@ interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
   readonly exposeRules: ReadonlyMap<string, Rules | null>
   readonly admit?: Admit
   readonly clientRate: ClientRate | false
-  readonly clientErrors?: 'replied' | 'all'
+  readonly clientErrors: 'replied' | 'all'
 }
 
 /** The connections of a node, and its membership. */
@@ -120,8 +118,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly events: SystemEvents
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
-  readonly defaults: Defaults
-  readonly supervise: Supervision | undefined
+  readonly supervise: Supervision
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
@@ -178,7 +175,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.firstUid = this.uid
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
-    this.defaults = defaultsOf(settings.defaults)
     this.supervise = settings.supervise
     this.exitsWhenDown = settings.exitWhenDown
     this.#reports = new Reports(settings.name, this.runtime.clock, settings.log)
@@ -267,7 +263,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** Whether this member continues under a new uid when it is marked as down. */
   get rejoinsWhenDown(): boolean {
-    return this.hasStore || (this.defaults.plainMembersRejoin && !this.exitsWhenDown)
+    return this.hasStore || !this.exitsWhenDown
   }
 
   /** Gives this node the uid of a new run. It must have no peers. */
@@ -430,6 +426,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return this.shutdown.begin().then(() => {})
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
   async #stopActor(ref: AnyRef, options: StopOptions | undefined): Promise<void> {
     const drain = drains('system.stop', options)
     const cell = this.#living('system.stop', ref)
@@ -582,10 +582,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   mailboxGrew(actor: Pick<Cell, 'path' | 'queued'>, mark: number): void {
     if (this.#backlogs.reached(actor, mark, this.clock.now()))
       this.#aside(() => this.#reports.backlog(actor.path, actor.queued))
-  }
-
-  unsupervised(path: string): void {
-    this.#reports.unsupervised(path)
   }
 
   undelivered(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void {

@@ -238,7 +238,7 @@ class OpenTelemetryTracer implements Tracer {
   }
 }
 
-/** Carries the other headers of the global propagator, such as `baggage`. They have a key of their own, which nodes of 0.3.0 skip. */
+/** Carries the other headers of the global propagator, such as `baggage`. They have a key of their own. */
 class HeaderTracer implements Tracer {
   readonly key: number = ContextKey.propagatedHeaders
   readonly #api: OpenTelemetryApi

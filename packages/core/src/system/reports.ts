@@ -14,7 +14,6 @@ import {
 import { toError } from '../errors.ts'
 import type { PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
 import type { Clock } from '../runtime/runtime.ts'
-import { UNSUPERVISED } from '../supervision/supervision.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
 import { SystemEvents } from './events.ts'
 import type { StopTaskFailed } from './stop-phases.ts'
@@ -42,11 +41,6 @@ export class Reports {
 
   threw(line: string, error: unknown): void {
     this.#actors.threw(line, error)
-  }
-
-  /** Logs how to keep an actor that has ended. */
-  unsupervised(path: string): void {
-    if (this.#mistakes.isNew('unsupervised', path)) this.#sink('warn', path, UNSUPERVISED)
   }
 
   backlog(path: string, queued: number): void {

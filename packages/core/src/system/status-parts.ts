@@ -37,8 +37,6 @@ export const statusVerdict: Extension<StatusVerdict> = extension(
 /** A mistake in the user's code that a node has found and logged. */
 export interface Defect {
   readonly text: string
-  /** Whether an earlier release has let it pass, so that only a strict drill fails. */
-  readonly isTolerated: boolean
 }
 
 /** Gives a drill the defects, which a restart of their node would remove from any status. */

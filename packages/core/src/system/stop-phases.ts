@@ -94,7 +94,7 @@ export class StopPhases {
         await this.attempt('before-stop', 'other nodes', () => barrier(passed), Number.POSITIVE_INFINITY)
       if (isEmpty) this.#over.add(phase)
       else await this.run(phase)
-      // It counts as a part of `jobs`, because nodes of 0.2.0 compare the numbers of the phases.
+      // It counts as a part of `jobs`, because nodes of different releases compare the numbers of the phases.
       if (phase === 'jobs' && this.#tasks.get('last-workers')!.size > 0) await this.run('last-workers')
     }
     this.passed = BEFORE_ACTORS.length

@@ -21,7 +21,7 @@ export interface RefAddress {
 type Value = Parcel<RefAddress>
 
 export type ToThread =
-  | readonly ['start', args: Value, askTimeoutMs: number, stopTimeoutMs: number, defaults: string | undefined]
+  | readonly ['start', args: Value, askTimeoutMs: number, stopTimeoutMs: number]
   /** `dueMs` is on the link's clock, and null for a tell. */
   | readonly ['request', id: number, name: string, payload: Value, dueMs: number | null, trace: string | undefined]
   /** Nobody waits for this request. The thread answers with `done` when its actor has handled all earlier messages. */

@@ -9,7 +9,6 @@ import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { NoHandlersError, toError } from '../errors.ts'
-import type { DefaultsRelease } from '../system/defaults.ts'
 import { LocalSystem } from '../system/local-system.ts'
 import { type OpenTelemetryApi, traceWith } from '../system/open-telemetry.ts'
 import { checkSystemOptions } from '../system-options.ts'
@@ -95,11 +94,10 @@ export class Server implements Receiver<ToThread> {
     this.#open.delete(id)
   }
 
-  #start([, args, askTimeoutMs, stopTimeoutMs, defaults]: Extract<ToThread, { 0: 'start' }>): void {
+  #start([, args, askTimeoutMs, stopTimeoutMs]: Extract<ToThread, { 0: 'start' }>): void {
     const { runtime } = this.link
     const settings = checkSystemOptions({
       name: 'thread',
-      ...(defaults !== undefined && { defaults: defaults as DefaultsRelease }),
       log: (level, _path, message, data) => this.#log(level, message, data),
       askTimeoutMs,
       // Long handlers are the purpose of a thread.
@@ -115,8 +113,7 @@ export class Server implements Receiver<ToThread> {
       (id) => this.post(['abort-offer', id]),
     )
     const definition = { ...this.#definition, setup: this.#setUp.bind(this) } as Actor<unknown, unknown>
-    const supervise = definition.options?.supervise ?? system.defaults.superviseHosted
-    const options = { supervise, stopTimeoutMs, args: unpack(args, outside.refTo) }
+    const options = { stopTimeoutMs, args: unpack(args, outside.refTo) }
     const ref = system.spawn(definition, options) as LocalRef<unknown>
     this.#running = { system, ref, outside }
     ref.addWatcher({

@@ -96,7 +96,6 @@ export class Thread implements LinkListener {
         pack(options.args, addressOf),
         host.askTimeoutMs,
         options.stopTimeoutMs ?? host.stopTimeoutMs,
-        host.defaults.release,
       ])
     } catch (cause) {
       this.#hasArgs = false

@@ -35,7 +35,7 @@ export function markNoHandlerRan(error: AskError): void {
 
 /**
  * Whether an `unhandled` ask is known to have had no effect. The reason alone does not show that: a handler may have acted, and then
- * forwarded the ask to an actor without a handler. Nodes of 0.4.0 and clients answer both cases alike.
+ * forwarded the ask to an actor without a handler. Clients answer both cases alike.
  */
 export function hasRunNoHandler(error: AskError): boolean {
   return NO_HANDLER_RAN in error

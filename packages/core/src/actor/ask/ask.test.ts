@@ -6,7 +6,6 @@ import * as fc from 'fast-check'
 import { bounded, type Overflow } from '../../mailbox/bounded.ts'
 import { priority } from '../../mailbox/priority.ts'
 import { type ManualRuntime, manualRuntime } from '../../runtime/manual.ts'
-import { enforcement } from '../../supervision/enforcement.ts'
 import { oneForOne } from '../../supervision/strategies.ts'
 import type { Supervision } from '../../supervision/supervision.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
@@ -186,7 +185,6 @@ test('a set-up, a clean-up and a listener of events ask for nobody: they inherit
 /** Goes on after any failure. */
 const resuming: Supervision = {
   name: 'resuming',
-  enforcement,
   supervise: () => ({ decide: () => ({ directive: 'resume', delayMs: 0, limitReached: false }) }),
 }
 

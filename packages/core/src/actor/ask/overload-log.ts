@@ -28,7 +28,7 @@ export interface Refusals {
 interface Lasting {
   readonly forMs: number
   readonly count: number
-  /** Whether most have expired inside handlers. A node of 0.3.0 does not report it. */
+  /** Whether most have expired inside handlers. */
   readonly isInHandlers?: boolean
 }
 

@@ -31,20 +31,8 @@ export interface CellHost {
   readonly registry: Registry
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
-  /** The fields of the system's `Defaults` that concern actors. Threads inherit `release`. */
-  readonly defaults: {
-    readonly release: string | undefined
-    readonly superviseHosted: Supervision
-    readonly throwFailsReply: boolean
-    readonly workFailsReply: boolean
-    readonly limitsOwnStop: boolean
-    readonly sharesDeadline: boolean
-    readonly refusesObservers: boolean
-    readonly strictCacheAge: boolean
-    readonly ordersQueries: boolean
-  }
-  /** Supervises actors that are spawned without a supervision; undefined: their first failure ends them. */
-  readonly supervise: Supervision | undefined
+  /** Supervises actors that are spawned without a supervision. */
+  readonly supervise: Supervision
   /** Finds actors that wait for one another; null if the system does not report them. */
   readonly waits: WaitGraph | null
   /** Called for every message; null if there are none. */
@@ -57,8 +45,6 @@ export interface CellHost {
   /** The next actor's uid: 1 and up. */
   nextUid(): number
   logger(path: string): Logger
-  /** Logs how to keep an actor that its first failure has ended. */
-  unsupervised(path: string): void
   /** A mailbox has reached a high-water mark. */
   mailboxGrew(actor: { readonly path: string; readonly queued: number }, mark: number): void
   /** Reports an undeliverable message as a dead letter, or rejects its ask. */

@@ -91,8 +91,8 @@ export class Incarnation implements Context<AnyProtocol> {
 
   /** The request whose deferred reply fails with a pipe or a task that starts now. */
   protected get request(): Origin | null {
-    const { host, current } = this.#cell
-    if (!host.defaults.workFailsReply || current === null || !this.knowsMessage) return null
+    const { current } = this.#cell
+    if (current === null || !this.knowsMessage) return null
     return current instanceof PipeResult ? current.request : originOf(current)
   }
 
@@ -186,7 +186,7 @@ export class Incarnation implements Context<AnyProtocol> {
     const send = (): Promise<never> => ask.call(ref, name, ...payloadAndOptions)
     // After an await any pending handler may be the caller, and the deadline of one request must not end another.
     const hasSeveral = cell.pendingOwn !== null && (cell.waiting?.interleavedTurns?.size ?? 0) > 0
-    return hasSeveral && !cell.host.defaults.sharesDeadline ? send() : cell.asking(send)
+    return hasSeveral ? send() : cell.asking(send)
   }
 
   become(handlers: object): void {
@@ -313,7 +313,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   /** Fails the reply that a handler has deferred before it threw. Without a restart, its caller would wait for the timeout. */
   failReplyTo(head: Origin | string | null, error: Error): void {
-    if (head === null || typeof head === 'string' || !this.#cell.host.defaults.throwFailsReply) return
+    if (head === null || typeof head === 'string') return
     this.#resources?.owedTo(head)?.fail(error)
   }
 

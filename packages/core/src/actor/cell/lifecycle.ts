@@ -222,7 +222,7 @@ function step(cell: Cell): void {
   const { ending, incarnation } = cell
   if (ending === null || ending.phase !== WINDING) return
   // A setup or a handler that stops its own actor becomes pending only after `windOn`.
-  if (cell.isSettingUp || (cell.busy && cell.host.defaults.limitsOwnStop)) limitEnding(cell, ending)
+  if (cell.isSettingUp || cell.busy) limitEnding(cell, ending)
   if (cell.busy) return
   const child = nextToEnd(cell)
   if (child !== null) {
@@ -419,9 +419,6 @@ export function failed(cell: Cell, error: Error, circumstances: Circumstances): 
     return
   }
   judge(failure, error, circumstances)
-  const { options, parent, host, path } = cell
-  const isExpected = options.supervise !== undefined || (parent !== null && CHILD_FAILED in parent.handlers)
-  if (!isExpected) host.unsupervised(path)
 }
 
 function failureOf(cell: Cell): Failed<Cell> {

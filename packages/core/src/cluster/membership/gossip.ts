@@ -52,7 +52,7 @@ export type WireRecord = readonly [
   appVersion: string,
 ]
 
-/** See `news` in {@link GossipKind}. Older versions ignore it. */
+/** See `news` in {@link GossipKind}. */
 export const SIDE_STOPS = 'side stops'
 
 /** Maximum of records in one message: the size of a page. */

@@ -24,8 +24,8 @@ export interface MembershipOptions {
   /** How often a node compares its member list with that of another one, in ms. Default 10,000. */
   readonly syncPeriodMs?: number
   /**
-   * How many nodes must be there before the first one is up. Set a majority of all nodes. Default: a majority of the listed `seeds`
-   * with `defaults`, and otherwise 1.
+   * How many nodes must be there before the first one is up. Set a majority of all nodes. Default: a majority of the listed `seeds`,
+   * and 1 without a list.
    */
   readonly minMembers?: number
   /** How long a node waits for an answer of its seeds before it begins a cluster of its own, in ms. Default 5,000. */
@@ -51,7 +51,6 @@ export interface TableMembershipOptions extends MembershipOptions {
   readonly idleLinkMs?: number
 }
 
-/** The key of an internal option of `membership`: a majority of the seeds bootstraps the cluster, also without `defaults`. */
 export const BY_MAJORITY_OF_SEEDS: unique symbol = Symbol.for('troupe.byMajorityOfSeeds')
 
 /** The key of an internal option of a system: its seeds are stated, not guessed, so it may wait for those very nodes. */
@@ -67,8 +66,6 @@ export interface MembershipSettings extends Required<Omit<TableMembershipOptions
   readonly seedMajority: number | null
   /** If set, `seedMajority` of these addresses must lead to the nodes that bootstrap the cluster. */
   readonly foundingSeeds?: readonly string[]
-  /** Whether a running cluster may have this node as its seed. */
-  readonly mayBeSeed?: boolean
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
   /** When the answer of a member is overdue, if its link may be slow. Default: `sinceMs + waitMs`. */

@@ -7,8 +7,7 @@ import type { LocalSystem } from '../../system/local-system.ts'
 const PARTING_MS = 100
 
 /**
- * Decides what happens to a member that is marked as down: it continues as a new member. Before `defaults: '0.4'` a member without a
- * store stops instead, because its actors may rely on being the only ones.
+ * Decides what happens to a member that is marked as down: it continues as a new member, unless it has `exitWhenDown`.
  *
  * To the other nodes this looks like a restart at the same address. To this node it looks as if they had all gone and come back: its
  * watchers are told, and registrations vanish and return. So every protocol between two nodes begins anew on both sides.

@@ -181,7 +181,7 @@ export class MembershipService {
   /** Null until this node is up. */
   census(): Census | null {
     if (!this.isUp) return null
-    const { mayBeSeed = false, aloneAfterMs } = this.#settings
+    const { aloneAfterMs } = this.#settings
     const runningMs = this.#nowMs - this.#system.startedMs
     const others = this.#remoting.seeds.filter((seed) => !this.#remoting.isSelf(seed))
     const reached = others.flatMap((seed) => this.#remoting.peerAt(seed)?.uid ?? [])
@@ -190,7 +190,7 @@ export class MembershipService {
       workers: this.#machine.withStake(WORKER),
       seeds: new Set(reached),
       missesMostSeeds: 2 * (reached.length + 1) < others.length + 1,
-      awaitsDialers: mayBeSeed && others.length === 0 && runningMs < Math.min(DIAL_WAIT_MS, aloneAfterMs),
+      awaitsDialers: others.length === 0 && runningMs < Math.min(DIAL_WAIT_MS, aloneAfterMs),
     }
   }
 

@@ -5,11 +5,11 @@ import { DOWN, type MemberRecord, UNREACHABLE } from './member.ts'
 
 /*
  * A member's stake in the data of its cluster. A program opens its store after the node has joined, so the stake must be able to
- * change. It is the high part of the member's incarnation: only the member raises that, and older versions pass it on unchanged.
+ * change. It is the high part of the member's incarnation: only the member raises that.
  */
 
-/** The member runs a version that declares no stake, and that counts the votes of all members. */
-export const UNDECLARED = 0
+/** Only this node sees its own record before it has declared a stake. */
+const UNDECLARED = 0
 /** The member has no store. */
 export const PLAIN = 1
 /** The member uses the store, but holds none of its data. */
@@ -35,15 +35,14 @@ export function stakeOf({ incarnation }: MemberRecord): number {
 
 /** Whether the member holds data, or may do so. */
 export function mayHoldData(record: MemberRecord): boolean {
-  return stakeOf(record) >= RISING || stakeOf(record) === UNDECLARED
+  return stakeOf(record) >= RISING
 }
 
 /**
  * The uids of the members whose votes do not count. A side of a partition that has not heard of a worker counts it against itself, so
- * this needs no agreement. All members vote while one of them runs an older version, because both sides must use the same rule.
+ * this needs no agreement.
  */
 export function workersAmong(records: readonly MemberRecord[]): ReadonlySet<string> {
-  if (records.some((record) => stakeOf(record) === UNDECLARED)) return new Set()
   const isHere = ({ state, opinion }: MemberRecord): boolean => state < DOWN && opinion !== UNREACHABLE
   const workers = records.filter(
     (record) => stakeOf(record) === WORKER || (stakeOf(record) === RISING && isHere(record)),

@@ -52,7 +52,6 @@ export class Votes {
 
   /**
    * Tells a new node when this one has heard the members, so that it can grant votes, too. In a large cluster enough others can.
-   * Older versions ignore the message.
    */
   tellHeard(uid: string, nowMs: number): void {
     const { members, effects, own } = this.#view

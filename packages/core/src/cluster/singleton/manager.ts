@@ -4,6 +4,7 @@ import { type Deferred, type Protocol, protocol } from '../../actor/protocol.ts'
 import { ActorRef, type Ref } from '../../actor/ref.ts'
 import { checkActor } from '../../actor/spawn-options.ts'
 import type { Terminated } from '../../actor/watcher.ts'
+import { resumeAfterWork } from '../../supervision/strategies.ts'
 import { STOP, type Supervision, type Supervisor } from '../../supervision/supervision.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
 import { internalsOf } from '../../system/internals.ts'
@@ -284,9 +285,8 @@ class Managing {
 
   /** Keeps the service running after each failure, unless it cannot start here and another node would host it. */
   #supervision(tenure: Tenure): Supervision {
-    const { superviseHosted } = internalsOf(this.#post.system).defaults
     const supervise = (): Supervisor => {
-      const restarts = superviseHosted.supervise()
+      const restarts = resumeAfterWork.supervise()
       let failedSetups = 0
       return {
         decide: (failure) => {
@@ -296,7 +296,7 @@ class Managing {
         },
       }
     }
-    return { ...superviseHosted, supervise }
+    return { ...resumeAfterWork, supervise }
   }
 
   #beginMove(tenure: Tenure): void {

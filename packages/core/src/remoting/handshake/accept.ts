@@ -168,15 +168,14 @@ export class Acceptor {
     }
     if (caller === null) {
       // An `admit` that began before the revocation says nothing about the time after it.
-      if (isProven && canReturn(hello) && admission.revoked.length === 0) revokedClients.signedOut(hello.uid)
+      if (isProven && admission.revoked.length === 0) revokedClients.signedOut(hello.uid)
       return refuse('denied', 'the server did not admit this client; sign in, and connect again')
     }
     if ((caller.expiresAtMs ?? Number.POSITIVE_INFINITY) <= clock.wall())
       return refuse('denied', 'the session has expired; sign in, and connect again')
     if (!this.#pending.has(by)) return
     const signIn = signInOf(caller, visitor)
-    const staysOut =
-      isProven && canReturn(hello) ? revokedClients.refuses(hello.uid, signIn) : revokedClients.has(hello.uid)
+    const staysOut = isProven ? revokedClients.refuses(hello.uid, signIn) : revokedClients.has(hello.uid)
     if (staysOut) return refuse('denied', REVOKED)
     if (admission.revoked.some((revoked) => isRevoked(caller, revoked))) return refuse('busy', REVOKED)
     if (this.#remoting.rates?.rejections.isEmpty(caller.id))
@@ -184,11 +183,11 @@ export class Acceptor {
     const known = isProven ? runs.book.byClient(hello.uid) : null
     // Another user must not inherit the refs and the queued messages of the client.
     if (known?.session?.caller != null && known.session.caller.id !== caller.id) known.end('node-down')
-    const hash = canReturn(hello) ? callerHashOf(hello.key ?? '', caller) : undefined
+    const hash = callerHashOf(hello.key ?? '', caller)
     // The page still shows the data of the previous caller. One refusal lets it react, on any server and after any time.
     const isOther = isProven && hello.callerHash !== undefined && hello.callerHash !== hash
     const refused =
-      this.#refusalFor(hello, by.connection, caller) ?? (isOther ? this.#anonymous('quarantined', OTHER_CALLER) : null)
+      this.#refusalFor(hello, by.connection) ?? (isOther ? this.#anonymous('quarantined', OTHER_CALLER) : null)
     this.#answer(hello, by, refused, hash)
     if (refused === null) runs.book.byClient(hello.uid)?.session?.renew(caller, signIn, admission.sinceMs)
   }
@@ -290,7 +289,7 @@ export class Acceptor {
   }
 
   /** The reason to reject a hello. Null to accept it. */
-  #refusalFor(hello: Hello, connection: Connection, caller?: Caller): Refusal | null {
+  #refusalFor(hello: Hello, connection: Connection): Refusal | null {
     const { cluster, dialect } = this.#settings
     const { uid, name, address } = this.#remoting.introductions.self
     if (commonVersion(hello, dialect.versions) === null) {
@@ -323,14 +322,13 @@ export class Acceptor {
       const why = `${name} has different membership options (${own}) than ${hello.name} (${other})`
       return this.#refusal('membership', `${why}; set the same values in \`membership\` on both`)
     }
-    if (hello.role === 'client' && !canReturn(hello)) this.#remoting.runs.pardon(hello.uid, caller?.id)
     const { reconciliation } = this.#remoting
     if (reconciliation.yieldsTo(hello)) return this.#refusal('busy', `${name} is rejoining`)
-    if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
+    if (hello.role !== 'client' && this.#remoting.runs.quarantine.has(hello.uid)) {
       const wayOut = hello.down === undefined ? `; restart ${hello.name}, unless it rejoins by itself` : ''
       const why = `${name} has marked ${hello.name} as down${wayOut}`
       const { rules } = this.#settings
-      const membership = rules === null || hello.role === 'client' ? {} : { rules }
+      const membership = rules === null ? {} : { rules }
       return { ...this.#refusal('quarantined', why), ...membership, ...reconciliation.answerTo(hello) }
     }
     // If the run still exists, it tries again over a younger connection.
@@ -361,11 +359,6 @@ export class Acceptor {
 
 function isProvenClient({ key = '', uid }: Hello): boolean {
   return clientUid(key) === uid
-}
-
-/** Whether the sender is a client that starts a new session after it was marked as down. */
-function canReturn({ role, down }: Hello): boolean {
-  return role === 'client' && down !== undefined
 }
 
 /** The host that a link comes from. Each link has its own port. */

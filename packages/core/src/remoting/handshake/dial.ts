@@ -229,8 +229,6 @@ export class Dialer {
   }
 
   #refused(answer: Refusal, address: string, known: Association | null): Error {
-    if (answer.code === 'membership' && this.#remoting.introductions.rules.adaptTo(answer.message))
-      return new RefusedError(address, 'busy', answer.message)
     if (answer.code === 'protocol') return this.#mismatch(answer, address)
     const letIn = this.#letIn.get(address)
     if (answer.code === 'quarantined' && letIn !== undefined) letIn.callerHash = undefined

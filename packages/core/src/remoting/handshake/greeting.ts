@@ -55,8 +55,7 @@ export interface Hello {
   /** The credential of a client, for `admit`. */
   readonly token?: string
   /**
-   * Set for a client that can start a new session: the uid of the server at this address if the client has marked it as down, and
-   * otherwise empty. A client without it is refused once it is down.
+   * For a client: the uid of the server at this address if the client has marked it as down, and otherwise empty.
    *
    * Between nodes: the uid of the node at this address if that has to rejoin. Otherwise it is empty, or absent if the dialler cannot yield.
    */

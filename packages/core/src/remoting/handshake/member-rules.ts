@@ -8,7 +8,7 @@ const MIN_MEMBERS = /minMembers \d+$/
 
 /** The settings that all members must have in common, which they compare as a text when they connect. */
 export class MemberRules {
-  #text: string | null
+  readonly #text: string | null
   readonly #anyMinMembers: boolean
 
   /** @param text null for a node that is no member */
@@ -30,18 +30,6 @@ export class MemberRules {
     const own = compared(this.#text)
     const other = compared(rules)
     return own === other ? null : { own: differing(own, other), other: differing(other, own) }
-  }
-
-  /**
-   * A node of 0.2.0 ignores `anyMinMembers`, and names its own value in its refusal. This node announces that value from then on.
-   *
-   * @returns whether another dial can succeed
-   */
-  adaptTo(refusal: string): boolean {
-    const required = /membership options \((minMembers \d+)\) than /.exec(refusal)?.[1]
-    if (this.#text === null || !this.#anyMinMembers || required === undefined) return false
-    this.#text = this.#text.replace(MIN_MEMBERS, required)
-    return true
   }
 }
 

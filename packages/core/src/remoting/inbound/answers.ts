@@ -114,18 +114,16 @@ export class AnswerRoute {
   }
 
   #shown(error: Error, { message, target }: Question): Error {
-    const { settings, node } = this.#remoting
-    if (settings.clientErrors !== 'replied' || this.#association.peer.role !== 'client') return error
-    return node.hiddenErrors.forClient(error, `ask ${describe(message)} to ${target}`)
+    if (this.#association.peer.role !== 'client') return error
+    return this.#remoting.node.hiddenErrors.forClient(error, `ask ${describe(message)} to ${target}`)
   }
 }
 
 /** The flags of a failure. */
 const RETRYABLE = 1
 const REPLIED = 2
-/** A node of 0.2.0 neither sets nor reads it. */
 const DECLINED = 4
-/** See `hasRunNoHandler`. A node of 0.4.0 neither sets nor reads it. */
+/** See `hasRunNoHandler`. */
 const NO_HANDLER_RAN = 8
 
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
@@ -291,7 +289,7 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   if ((flags & REPLIED) !== 0) markReplied(cause)
   if ((flags & DECLINED) !== 0) markDeclined(cause)
   if (reason === 'refused') return void origin.fail(cause, reason)
-  // The failure of another ask, which the actor made for this one. Nodes of preview 1 do not send it.
+  // The failure of another ask, which the actor made for this one.
   const behind = causeName === '' ? undefined : cause
   if ((flags & NO_HANDLER_RAN) !== 0) origin.markHandlerMissing?.()
   if (isDeadLetterReason(detail) && reason.startsWith('undelivered:')) origin.undelivered(detail, behind)

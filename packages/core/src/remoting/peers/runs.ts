@@ -21,8 +21,6 @@ export class PeerRuns {
   #connections = 0
   /** Number of the last connection that began before {@link dropAll}. */
   #dropped = 0
-  /** The clients that {@link dropAll} has ended last, each with the id of its caller. */
-  readonly #droppedClients = new Map<string, string | undefined>()
   #closed = false
 
   constructor(remoting: Remoting) {
@@ -83,18 +81,10 @@ export class PeerRuns {
   /** Ends all associations, and accepts all nodes again. Clients stay down, so that each of them starts a new session. */
   dropAll(): void {
     this.#dropped = this.#connections
-    this.#droppedClients.clear()
-    for (const { peer, session } of this.book.all)
-      if (peer.role === 'client') this.#droppedClients.set(peer.uid, session?.caller?.id)
     // A listener may send to another node, which begins an association.
     for (let all = this.book.all; all.length > 0; all = this.book.all)
       for (const association of all) association.end('node-down')
     this.quarantine.clearNodes()
-  }
-
-  /** A client of an earlier release cannot start a new session. It survives a rejoin of this node if its caller is the same. */
-  pardon(uid: string, callerId: string | undefined): void {
-    if (this.#droppedClients.get(uid) === callerId && this.#droppedClients.delete(uid)) this.quarantine.lift(uid)
   }
 
   /** Whether this node has introduced itself over that connection with an earlier uid. */

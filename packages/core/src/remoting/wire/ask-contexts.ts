@@ -1,4 +1,4 @@
-// An ask carries two contexts beside those of traces: its held limits, and a request to report a read. Nodes of 0.3.0 skip both.
+// An ask carries two contexts beside those of traces: its held limits, and a request to report a read.
 import { ContextKey } from '../../actor/cell/context-keys.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 

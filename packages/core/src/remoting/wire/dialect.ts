@@ -4,8 +4,7 @@ import { MAX_MESSAGE_BYTES, PROTOCOL_VERSIONS } from './envelopes.ts'
  * Features of a node beyond its version, up to 31 bits. A link uses the common ones. A bit is never used again for
  * another feature.
  *
- * Every node and client has `sequencing` and `flowControl`, so this version never checks them. It announces them
- * because nodes of preview 1 do check.
+ * Every node and client has `sequencing` and `flowControl`, so this version never checks them. Their bits stay set.
  */
 export const Feature = {
   /** System messages are numbered, acknowledged, and sent again over the next link. */
@@ -60,7 +59,7 @@ const BESIDE_BYTES = 128 * 1024
 /** The features that links with clients never use. */
 export const NODE_FEATURES: number = Feature.metering | Feature.tunnels | Feature.waitReports
 
-/** The dialect of this version. Nodes of preview 1 and later speak the same, with fewer features. */
+/** The dialect of this version. */
 export const DIALECT: Dialect = {
   versions: PROTOCOL_VERSIONS,
   features:

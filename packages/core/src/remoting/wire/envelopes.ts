@@ -65,7 +65,7 @@ export type Envelope =
       payload: Encoded,
       correlation: number,
       ttlMs: number,
-      /** Contexts of traces, for nodes that trace. Absent without any; older nodes skip them. */
+      /** Contexts of traces, for nodes that trace. Absent without any. */
       contexts?: Encoded,
     ]
   | readonly [kind: typeof Kind.reply, correlation: number, payload: Encoded]
@@ -77,9 +77,9 @@ export type Envelope =
       message: string,
       causeName: string,
       causeCode: string | null,
-      /** The sum of the flags in inbound/answers.ts. Older nodes do not send it. */
+      /** The sum of the flags in inbound/answers.ts. */
       flags?: number,
-      /** See causes.ts. Nodes of 0.3.0 skip it. */
+      /** See causes.ts. */
       causes?: string,
     ]
   | SystemEnvelope
@@ -87,7 +87,7 @@ export type Envelope =
   | readonly [kind: typeof Kind.pong]
   /**
    * A node that closes the link without the peer's goodbye repeats its own with `lastAsk`, the highest correlation that it has
-   * received over that link. Pages, and nodes up to 0.4.0, ignore the second goodbye.
+   * received over that link. Pages ignore the second goodbye.
    */
   | readonly [kind: typeof Kind.bye, lastAsk?: number]
   | readonly [kind: typeof Kind.idle, frames: number]

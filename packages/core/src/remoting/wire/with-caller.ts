@@ -1,6 +1,6 @@
 /*
  * A message with a caller travels between nodes as a tell or an ask with these changes:
- * - Its name is a reserved one. A node of preview 2 rejects it as `unhandled`, and so never handles it without its caller.
+ * - Its name is a reserved one, so that no handler gets it without its caller.
  * - Its payload is `[caller, name, payload]`, so that flow control counts the caller's bytes.
  * - Its contexts start with an empty one of a key that no tracer has. Programs cannot set contexts. So an actor that sends
  *   names and payloads of a client's choice cannot be made to forge a caller.
