@@ -31,7 +31,7 @@ export class KeyvStore {
 
   constructor(rows: Keyspace<unknown>) {
     this.#rows = rows
-    storesOf.set(rows, (storesOf.get(rows) ?? new Set()).add(this))
+    storesOf.getOrInsert(rows, new Set()).add(this)
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {

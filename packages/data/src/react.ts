@@ -195,7 +195,7 @@ function latestOf<T>(live: Values<T> | null, ref: AnyRef | null): Store<Followed
   }
 }
 
-type Subscription = ReturnType<Live<unknown>['subscribe']>
+type Subscription = { unsubscribe(): void }
 
 /** Calls `task` once, when a sign-in or a deploy may have removed the cause of an error. */
 function atNextChance(ref: AnyRef, task: () => void): Subscription | undefined {

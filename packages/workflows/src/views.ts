@@ -1,4 +1,4 @@
-// A node's reports to consoles about its workflows and queues. All views are plain data. Older nodes leave out the optional fields.
+// A node's reports to consoles about its workflows and queues. All views are plain data.
 import type { SuspectView, WaitingView } from '@troupe/data/internal'
 
 /** The events of one workflow on a node, since its start. A failover may count an event twice. */

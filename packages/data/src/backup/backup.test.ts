@@ -1,28 +1,26 @@
 // [slow] [release]
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { regionProtocol } from '../entities/format/region-protocol.ts'
 import {
-  asynchronous,
-  byColumn,
-  byRange,
+  ByColumn,
+  ByRange,
+  ColumnGroups,
   checkBackup,
-  columnGroups,
   counters,
   entities,
   entity,
   exportBackup,
   job,
   keyspace,
-  multiWriter,
-  primaryBackup,
+  MultiWriter,
   readFolders,
   store,
-  synchronous,
-  voting,
+  Voting,
 } from '../index.ts'
 import { BackupAgent, backupNode } from '../local/backup-agent.ts'
 import { pagesOf } from '../local/backup-pages.ts'
@@ -123,13 +121,13 @@ function load(loops, step) {
 
 const STRATEGIES = {
   consensus: {},
-  byRange: { partition: byRange() },
-  primaryBackup: { replicate: primaryBackup() },
-  synchronous: { replicate: synchronous() },
-  asynchronous: { replicate: asynchronous() },
-  voting: { replicate: voting({ validate: () => true }) },
-  byColumn: { partition: byColumn('city') },
-  columnGroups: { partition: columnGroups({ place: ['city'] }) },
+  byRange: { partition: new ByRange() },
+  primaryBackup: { replicate: new PrimaryBackup() },
+  synchronous: { replicate: new Synchronous() },
+  asynchronous: { replicate: new Asynchronous() },
+  voting: { replicate: new Voting({ validate: () => true }) },
+  byColumn: { partition: new ByColumn({ column: 'city' }) },
+  columnGroups: { partition: new ColumnGroups({ groups: { place: ['city'] } }) },
 }
 
 const testOf = (strategy) => (strategy === 'consensus' ? test : slowTest)
@@ -158,7 +156,7 @@ for (const [name, options] of Object.entries(STRATEGIES))
   })
 
 slowTest('restored counters of multiWriter are on each replica, and count once', async (t) => {
-  const options = { replicate: multiWriter({ merge: counters() }) }
+  const options = { replicate: new MultiWriter({ merge: counters() }) }
   const old = await cluster(2, withRows(options))
   await old.during(old.nodes.b.rows.put('n', 5))
   await old.world.advance(500)
@@ -363,7 +361,7 @@ slowTest('a restore changes nothing if the backup is cut, does not fit, or the c
   t.deepEqual(await during(all(nodes.a.rows.list())), [{ key: 'own', value: 1, revision: 1 }])
 
   t.like(await (await cluster(1, bank(1))).restore(chunks), { keyspaces: [{ name: 'rows', rows: 3_000 }] })
-  const other = await cluster(1, withRows({ partition: byColumn('city') }))
+  const other = await cluster(1, withRows({ partition: new ByColumn({ column: 'city' }) }))
   await t.throwsAsync(other.restore(chunks), { message: /partition "hash" in the backup/ })
 })
 
@@ -523,7 +521,9 @@ for (const hasMarker of [true, false])
   slowTest(
     `a backup fails if only a folder ${hasMarker ? 'with' : 'without'} a marker has a keyspace that needs its program, unless that is omitted`,
     async (t) => {
-      const cluster = await StoreCluster.start('a', { keyspaces: { old: {}, rows: { replicate: primaryBackup() } } })
+      const cluster = await StoreCluster.start('a', {
+        keyspaces: { old: {}, rows: { replicate: new PrimaryBackup() } },
+      })
       await cluster.fill('a', 3)
       await cluster.restart('a', { minMembers: 1, ...OLD })
       await cluster.start('bc', OLD)
@@ -554,7 +554,7 @@ slowTest(
   'a backup fails while the only node of a new keyspace is away, whether or not the others have joined it',
   async (t) => {
     // No other node can stand in for a keyspace with this strategy.
-    const program = { keyspaces: { old: {}, rows: { replicate: primaryBackup() } } }
+    const program = { keyspaces: { old: {}, rows: { replicate: new PrimaryBackup() } } }
     const cluster = await StoreCluster.start('abc', OLD)
     await cluster.restart('a', program)
     await cluster.fill('a', 3)
@@ -573,7 +573,7 @@ slowTest('a backup skips a keyspace that was never initialized, but not one whos
   keyspace(cluster.system('a'), 'new', { holdsCopies: false })
   await cluster.world.advance(1_000)
   t.deepEqual(await namesInBackup(cluster, 'a'), ['old', 'rows'])
-  await cluster.restart('a', { minMembers: 1, keyspaces: { old: {}, rows: { partition: byRange() } } })
+  await cluster.restart('a', { minMembers: 1, keyspaces: { old: {}, rows: { partition: new ByRange() } } })
   await t.throwsAsync(namesInBackup(cluster, 'a'), { message: /"rows" may have data.*--omit rows/ })
   t.deepEqual(await namesInBackup(cluster, 'a', { omit: ['rows'] }), ['old'])
 })
@@ -625,7 +625,7 @@ test('an export has the version of each state', async (t) => {
 })
 
 slowTest('an export has each row of byColumn once while rows change their place', async (t) => {
-  const { world, nodes, during, backup } = await cluster(3, withRows({ partition: byColumn('city') }))
+  const { world, nodes, during, backup } = await cluster(3, withRows({ partition: new ByColumn({ column: 'city' }) }))
   await during(putAll(nodes.a.rows, 6, () => ({ city: 'start' })))
   const stop = load(6, (loop, i) => nodes.b.rows.put(`k${loop}`, { city: `c${i}` }))
   for (let i = 0; i < 6; i++) {
@@ -652,7 +652,7 @@ async function stopped({ world, kill }, names) {
   return kill(names)
 }
 
-for (const [name, options] of Object.entries({ ...STRATEGIES, multiWriter: { replicate: multiWriter() } }))
+for (const [name, options] of Object.entries({ ...STRATEGIES, multiWriter: { replicate: new MultiWriter() } }))
   testOf(name)(`stopped folders have the rows of the cluster, and reading changes no file: ${name}`, async (t) => {
     const old = await cluster(2, withRows(options))
     await old.during(putAll(old.nodes.a.rows, 10, (i) => ({ city: `c${i % 3}` })))

@@ -169,7 +169,7 @@ async function round(system: ActorSystem, agents: readonly Agent[], omit: readon
   const frozen = await answersOf(agents, (agent) => agent.ask('freeze', { round, owner: node.agent, omit }, AGENT))
   const holders = frozen.map(({ agent }) => agent)
   const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
-  // With `multiWriter` each replica has a view. One is enough.
+  // With `MultiWriter` each replica has a view. One is enough.
   const views = new Map<string, HeldView>()
   for (const { agent, answer } of verified.toReversed())
     for (const view of answer) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })

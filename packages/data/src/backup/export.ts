@@ -118,7 +118,7 @@ function groupOf({ key: stored, value, revision, expiresAtMs }: KeyedRow): Line 
   return { key: row, group, revision, expiresAtMs, value: codec.decode(codec.decode(value) as Uint8Array) }
 }
 
-/** Decodes the rows of `byColumn`. The few rows that were moving are buffered until the directory has been read too. */
+/** Decodes the rows of `ByColumn`. The few rows that were moving are buffered until the directory has been read too. */
 class CellDecoder implements Decoder {
   /** Cells that may or may not have the row, by their stored key. */
   readonly #marked = new Map<string, Line | null>()
@@ -157,7 +157,7 @@ function jsonOf(value: unknown): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) return { $number: String(value) }
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(jsonOf)
-  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (value instanceof Uint8Array) return { $bytes: value.toBase64() }
   if (ArrayBuffer.isView(value)) return { [`$${value.constructor.name}`]: Array.from(value as Int8Array, jsonOf) }
   if (value instanceof Date) return { $date: value.toJSON() }
   if (value instanceof Map) return { $map: jsonOf([...value]) }
@@ -171,10 +171,4 @@ function jsonOf(value: unknown): unknown {
   const object = Object.fromEntries(fields)
   // Escape an object that would be mistaken for one of the forms above.
   return fields.length === 1 && fields.every(([name]) => name.startsWith('$')) ? { $object: object } : object
-}
-
-function base64Of(bytes: Uint8Array): string {
-  let text = ''
-  for (let at = 0; at < bytes.length; at += 4_096) text += String.fromCharCode(...bytes.subarray(at, at + 4_096))
-  return btoa(text)
 }

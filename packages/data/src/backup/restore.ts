@@ -36,7 +36,7 @@ import {
   importedRows,
   STEP_BYTES,
 } from './importing.ts'
-import { findReachable, refuseOldNodes } from './survey.ts'
+import { findReachable } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
 const REVISION_GAP = 1_000_000_000
@@ -83,7 +83,7 @@ interface Destination {
   readonly growth: Growth
   /** Undefined if the backup does not have it. */
   readonly saved: SavedKeyspace | undefined
-  /** By shard. With `multiWriter` each replica is a separate target. */
+  /** By shard. With `MultiWriter` each replica is a separate target. */
   readonly targets: ReadonlyMap<number, readonly Target[]>
 }
 
@@ -119,7 +119,6 @@ class Restoration {
     const { keyspaces } = system.extension(localData)
     checkJoined(this.#backup, (name) => keyspaces.get(name)?.options.partition)
     await this.#untilSettled()
-    refuseOldNodes(system, keyspaces.keys(), 'restore')
     await awaitRelease(system, this.#backup.head, [...keyspaces.keys()], this.#timeoutMs)
     // All maps are taken at one moment, because a keyspace may split while the restore waits for another one.
     for (const [joined, map] of await this.#untilSettled()) this.#add(joined, map)

@@ -232,7 +232,7 @@ export class StoppedKeyspace {
         this.warnings.add(
           `${replica.folder} contains replicas of "${this.#name}" from another cluster, which are skipped`,
         )
-      else if (number !== 0) byShard.set(number, [...(byShard.get(number) ?? []), replica])
+      else if (number !== 0) byShard.getOrInsert(number, []).push(replica)
     }
     for (const replicas of byShard.values()) {
       const shard = await this.#chosenShard(map, partition, replicas)

@@ -1,7 +1,6 @@
 import type { ActorSystem, Protocol, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import type { Trace } from '../embedded/folder/traces.ts'
-import { hostProtocol } from '../embedded/host/protocol.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { BackupError } from '../rows/errors.ts'
 
@@ -42,7 +41,6 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
     else if (keyspace.id !== null && keyspace.id !== id)
       return `the nodes have two different keyspaces named "${keyspace.name}"`
   }
-  refuseOldNodes(system, joined.keys(), 'backup')
   for (const { agent, answer } of traces)
     for (const { keyspace, rejected } of answer) {
       const id = joined.get(keyspace)?.id
@@ -121,7 +119,7 @@ function signsOfData(system: ActorSystem, answers: Traces): ReadonlyMap<string, 
   for (const { agent, answer } of answers)
     for (const { keyspace, mayHaveData, founders } of answer)
       if (mayHaveData || founders.some((node) => !answered.has(`${keyspace}/${node}`)))
-        signs.set(keyspace, (signs.get(keyspace) ?? new Set<string>()).add(nameAt(system, agent.address)))
+        signs.getOrInsert(keyspace, new Set()).add(nameAt(system, agent.address))
   return signs
 }
 
@@ -151,21 +149,6 @@ export async function answersOf<T>(
 ): Promise<readonly Answer<T>[]> {
   const results = await Promise.allSettled(agents.map(async (agent) => ({ agent, answer: await ask(agent) })))
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
-}
-
-/** @throws {BackupError} if a node without an agent has one of the keyspaces. It is outdated, and not yet refused */
-export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>, action: string): void {
-  const updated = new Set(system.findAll(BackupAgent).map(({ address }) => address))
-  const hosts = [...keyspaces].flatMap((name) => system.findAll(hostProtocol(name)))
-  const old = new Set(
-    hosts.filter(({ address }) => !updated.has(address)).map(({ address }) => nameAt(system, address)),
-  )
-  if (old.size === 0) return
-  const names = [...old].sort().join(', ')
-  throw new BackupError(
-    'old-nodes',
-    `the version of Troupe on ${names} does not support ${action}; finish the rolling update first`,
-  )
 }
 
 /** Like `findAll`, without the actors of unreachable members. A restarted node shares its address with such a member. */

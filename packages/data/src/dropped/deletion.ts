@@ -12,15 +12,15 @@ import { nodeOf } from '@troupe/core/internal'
 import { catalog, type DeletedType } from '../embedded/folder/catalog.ts'
 import { type DeletionReport, notStored, stillOpen } from './dropped-types.ts'
 
-/** The answer of one node. A node of 0.4.0 has only the first two fields. */
+/** The answer of one node. */
 export interface Inspection {
   readonly isOpen: boolean
   /** The names of the nodes with replicas, as far as this node knows them. */
   readonly holders: readonly string[]
   /** The ids of the shard maps that this node has or lists. */
-  readonly ids?: readonly string[]
+  readonly ids: readonly string[]
   /** Whether its program opens the type, and no running node has the data. */
-  readonly isLost?: boolean
+  readonly isLost: boolean
 }
 
 export interface Deletion {
@@ -31,8 +31,6 @@ export interface Deletion {
 export interface Agent {
   $inspect: (name: string) => Inspection
   $delete: (deletion: Deletion) => void
-  /** Like `$delete`, from or to a node of 0.4.0. */
-  $erase: (name: string) => void
 }
 
 export const Agent: Protocol<Agent> = /* @__PURE__ */ protocol<Agent>('troupe/keeper')
@@ -52,17 +50,17 @@ export async function deleteEverywhere(
     ...(await agent.ask('$inspect', name, options)),
   })
   const nodes = await Promise.all(system.findAll(Agent).map(inspect))
-  const users = nodes.filter(({ isOpen, isLost }) => isOpen && isLost !== true).map(({ uid }) => uid)
+  const users = nodes.filter(({ isOpen, isLost }) => isOpen && !isLost).map(({ uid }) => uid)
   if (users.length > 0) throw stillOpen(name, users.map(nameOf))
   const holders = new Set(nodes.flatMap((node) => node.holders))
-  const ids = [...new Set(nodes.flatMap((node) => node.ids ?? []))]
+  const ids = [...new Set(nodes.flatMap((node) => node.ids))]
   // A second call after a missed node succeeds, although that node has meanwhile erased its files by itself.
   if (holders.size + ids.length + system.extension(catalog).deletions(name) === 0) throw notStored(name)
   for (const { uid } of nodes) holders.delete(nameOf(uid))
   const patient = { timeoutMs: ERASE_MS, ...options }
-  const erase = async ({ agent, uid, ids: known }: (typeof nodes)[number]): Promise<void> => {
+  const erase = async ({ agent, uid }: (typeof nodes)[number]): Promise<void> => {
     try {
-      await (known === undefined ? agent.ask('$erase', name, patient) : agent.ask('$delete', { name, ids }, patient))
+      await agent.ask('$delete', { name, ids }, patient)
     } catch (error) {
       // An error would hide that the other nodes have deleted their replicas.
       system.log.warn(`${nameOf(uid)} has not deleted the stored type "${name}"`, error)

@@ -1,9 +1,10 @@
 // [slow]
 import { AskError, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
+import { PrimaryBackup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { byColumn, columnGroups, entities, entity, keyspace, memoryEngine, primaryBackup, store } from '../index.ts'
+import { ByColumn, ColumnGroups, entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { localData } from '../local/local-data.ts'
 import { MemoryBucket } from '../testing/memory-bucket.ts'
 import { droppedTypesOf } from './node.ts'
@@ -148,7 +149,7 @@ test('deleteType names an offline node, which erases its files when it returns',
 
 test('a dropped type that the store cannot run is at risk, stops no backup or restore, and keeps its last backup', async (t) => {
   const bucket = new MemoryBucket()
-  const open = (system) => keyspace(system, 'old', { shards: 1, replicate: primaryBackup() })
+  const open = (system) => keyspace(system, 'old', { shards: 1, replicate: new PrimaryBackup() })
   const site = await start('a', { bucket, open })
   await site.world.run(65_000)
   const early = Object.assign(new MemoryBucket(), { objects: new Map(bucket.objects) })
@@ -173,7 +174,10 @@ test('a dropped type that the store cannot run is at risk, stops no backup or re
 })
 
 test('the name of a partition by columns is enough to rebuild it', (t) => {
-  for (const partition of [byColumn('home town'), columnGroups({ b: ['x'], a: ['y', 'z'] })]) {
+  for (const partition of [
+    new ByColumn({ column: 'home town' }),
+    new ColumnGroups({ groups: { b: ['x'], a: ['y', 'z'] } }),
+  ]) {
     const rebuilt = partitionNamed(partition.name)
     t.deepEqual([rebuilt.name, rebuilt.starts(6)], [partition.name, partition.starts(6)])
   }

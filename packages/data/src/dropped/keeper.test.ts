@@ -1,9 +1,10 @@
 // [slow]
 import { protocol } from '@troupe/core'
 import { readinessOf, statusParts } from '@troupe/core/internal'
+import { PrimaryBackup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { entities, entity, keyspace, primaryBackup, store } from '../index.ts'
+import { entities, entity, keyspace, store } from '../index.ts'
 
 const PATIENT = { timeoutMs: 30_000 }
 const LOST = /no running node serves the data of (keyspace|entity type) "coupon".*type-lost/
@@ -22,7 +23,7 @@ const bare = Object.assign(() => null, { rows: null })
 const worker = Object.assign(() => null, { rows: { holdsCopies: false } })
 /** The store cannot run the replicas of this type. */
 const custom = (system) => {
-  const rows = keyspace(system, 'coupon', { shards: 1, replicate: primaryBackup() })
+  const rows = keyspace(system, 'coupon', { shards: 1, replicate: new PrimaryBackup() })
   return async (n, options) => {
     const sum = ((await rows.get('x', options))?.value ?? 0) + n
     await rows.put('x', sum, options)

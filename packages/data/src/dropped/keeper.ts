@@ -1,13 +1,4 @@
-import {
-  type ActorSystem,
-  type AskOptions,
-  actor,
-  alwaysResume,
-  type Disk,
-  type Protocol,
-  type Ref,
-  Serial,
-} from '@troupe/core'
+import { type ActorSystem, type AskOptions, actor, alwaysResume, type Disk, Serial } from '@troupe/core'
 import { internalsOf, logRetry, neverRefused, nodeOf } from '@troupe/core/internal'
 import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
 import { nodeFolderOf } from '../embedded/folder/node-folder.ts'
@@ -21,13 +12,8 @@ import { replyWith } from '../shards/replies.ts'
 import { nodesOf, plainTerms, type ShardMap } from '../shards/shard-map.ts'
 import type { DroppedType } from '../shards/views.ts'
 import { Agent, type Deletion, deleteEverywhere, type Inspection, marksOf } from './deletion.ts'
-import { type DeletionReport, DroppedTypes, stillOpen } from './dropped-types.ts'
-import { announce, listTypesOfOldNodes, oldNodes } from './previous-release.ts'
+import { type DeletionReport, DroppedTypes } from './dropped-types.ts'
 import { partitionNamed, replicationNamed } from './strategies.ts'
-
-interface Inner extends Agent {
-  $agents: (refs: readonly Ref<Agent>[]) => void
-}
 
 /** How often a starting node checks whether its catalog is complete. */
 const START_POLL_MS = 500
@@ -43,8 +29,8 @@ export class Keeper extends DroppedTypes {
   readonly #witness: NodeWitness
   /** Serializes searches and deletions. */
   readonly #serial = new Serial()
-  /** The announcements of the types that this node keeps, by name. */
-  readonly #announced = new Map<string, ReturnType<typeof announce>>()
+  /** The names of the types that this node keeps. */
+  readonly #kept = new Set<string>()
   /** The number of deletions of each type for which this node has erased its files. */
   readonly #swept = new Map<string, number>()
   /** The types whose files this node leaves alone. */
@@ -60,19 +46,13 @@ export class Keeper extends DroppedTypes {
     this.#catalog = system.extension(catalog)
     this.#witness = system.extension(nodeWitness)
     this.#catalog.onChange = () => this.#catalogChanged()
-    const token: Protocol<Inner> = { id: Agent.id }
-    const agent = actor(token, (ctx) => {
-      ctx.register(token)
-      ctx.subscribe(Agent, '$agents')
+    const agent = actor(Agent, (ctx) => {
+      ctx.register(Agent)
       // The search reports a disk that cannot be read.
       this.#noteFiles().catch(() => {})
       return {
         $inspect: (name) => replyWith(ctx, this.#inspect(name)),
         $delete: (deletion) => replyWith(ctx, this.#delete(deletion)),
-        $erase: (name) => replyWith(ctx, this.#deleteForOldNode(name)),
-        $agents: () => {
-          if (oldNodes(system).length > 0) this.searchAfter(0)
-        },
       }
     })
     system.spawn(neverRefused(agent), { name: 'troupe-keeper', supervise: alwaysResume })
@@ -82,7 +62,7 @@ export class Keeper extends DroppedTypes {
   get isReady(): boolean {
     if (this.#hasStarted || this.#found === null || !this.#catalog.isComplete) return this.#hasStarted
     const isJoined = (name: string): boolean => this.#data.keyspaces.has(name)
-    this.#hasStarted = this.#found.every(isJoined) && this.#unjoined.length + oldNodes(this.system).length === 0
+    this.#hasStarted = this.#found.every(isJoined) && this.#unjoined.length === 0
     return this.#hasStarted
   }
 
@@ -97,7 +77,7 @@ export class Keeper extends DroppedTypes {
   }
 
   #updateStatus(): void {
-    this.show(!this.isReady || this.#announced.size + this.#unkept.length + this.#unjoined.length > 0)
+    this.show(!this.isReady || this.#kept.size + this.#unkept.length + this.#unjoined.length > 0)
   }
 
   #catalogChanged(): void {
@@ -140,7 +120,7 @@ export class Keeper extends DroppedTypes {
   }
 
   override programChanged(): void {
-    for (const name of this.#announced.keys()) if (this.#isOpen(name)) this.#withdraw(name)
+    for (const name of this.#kept) if (this.#isOpen(name)) this.#kept.delete(name)
     this.#updateStatus()
     super.programChanged()
   }
@@ -157,11 +137,9 @@ export class Keeper extends DroppedTypes {
       try {
         await this.#catalog.load()
         await this.#sweep()
-        await listTypesOfOldNodes(this.system)
         await this.#keepFiles()
         for (const type of this.#unjoined) if (this.#unkept.every(({ name }) => name !== type.name)) this.keep(type)
         if (!isComplete && !this.#hasStarted) this.searchAfter(START_POLL_MS)
-        else if (oldNodes(this.system).length > 0) this.searchAgain()
       } catch (error) {
         this.#hasStarted = true
         throw error
@@ -220,7 +198,7 @@ export class Keeper extends DroppedTypes {
     if (disk === null || partition === null || replicate === null) return false
     const kind = partition === byEntity ? 'entities' : 'keyspace'
     keepKeyspace(system, name, kind, { disk, partition, replicate, shards })
-    this.#announced.set(name, announce(system, type))
+    this.#kept.add(name)
     this.#updateStatus()
     system.log.info(`the program does not open "${name}"; its data is kept until "troupe delete-type ${name}"`)
     return true
@@ -235,19 +213,13 @@ export class Keeper extends DroppedTypes {
     return defaults?.disk ?? holding.find(({ disk }) => disk !== null)?.disk ?? null
   }
 
-  #withdraw(name: string): void {
-    const announcement = this.#announced.get(name)
-    this.#announced.delete(name)
-    if (announcement !== undefined) void this.system.stop(announcement)
-  }
-
   // Deletion
 
   delete(name: string, options: AskOptions): Promise<DeletionReport> {
     return deleteEverywhere(this.system, name, options)
   }
 
-  async #inspect(name: string): Promise<Required<Inspection>> {
+  async #inspect(name: string): Promise<Inspection> {
     await this.#catalog.load()
     const joined = this.#data.keyspaces.get(name)
     const disk = await this.#witness.diskOf(name)
@@ -260,12 +232,6 @@ export class Keeper extends DroppedTypes {
     const isOpen = this.#isOpen(name)
     const isLost = isOpen && (await joined!.host.ask('health', undefined)).loss !== null
     return { isOpen, holders, ids, isLost }
-  }
-
-  async #deleteForOldNode(name: string): Promise<void> {
-    const { isOpen, ids } = await this.#inspect(name)
-    if (isOpen) throw stillOpen(name, [this.system.name])
-    await this.#delete({ name, ids })
   }
 
   #delete(deletion: Deletion): Promise<void> {
@@ -305,7 +271,7 @@ export class Keeper extends DroppedTypes {
     const isLeftOver = map === null && isUnlisted && (joined !== undefined || (erasesUnknown && disk !== null))
     if (!this.#isDeleted(name, map) && !isLeftOver) return this.#rejoinIfMisled(name)
     if (isOpen) return this.#logged(name, joined!.restart({ erases: true }))
-    this.#withdraw(name)
+    this.#kept.delete(name)
     const erased = this.#witness.erase(name, joined?.stop())
     closing.set(name, Promise.allSettled([erased]))
     // The search finds the files that a failure has left, and a later incarnation.

@@ -178,8 +178,6 @@ export interface Finding {
 export const CLOSED = -1
 /** A node that has stopped or is lost holds the release back for this long. The tables then forget it. */
 export const AWAITED_MS = 3_600_000
-/** Among the offers of a node. Nodes of 0.2.0 take one without it for outdated, and would give the wrong advice. */
-export const LARGE_VALUES = -1
 /** Among the offers of a node, it says that the node can relay the calls of the outbox. */
 export const RELAYS = -2
 /** Likewise, it says that the database notices the end of the node's connections. Only the database itself uses it. */
@@ -204,7 +202,7 @@ export interface Heartbeat {
   readonly uid: string
   readonly name: string
   readonly leaseMs: number
-  /** The spaces whose shards the node accepts, and `LARGE_VALUES`, `RELAYS` and its `LoadReport` if there are any. */
+  /** The spaces whose shards the node accepts, and `RELAYS` and its `LoadReport` if there are any. */
   readonly offers: readonly number[]
   readonly problem: string | null
   /** See `ClusterRelease.accepted`. Default: 0.2. */

@@ -1,8 +1,8 @@
 import type { ExecutionContext, TestFn } from 'ava'
 import {
-  byColumn,
-  byRange,
-  columnGroups,
+  ByColumn,
+  ByRange,
+  ColumnGroups,
   type KeyChange,
   type Keyspace,
   type KeyspaceOptions,
@@ -48,7 +48,7 @@ export function keyspaceContract(
     t.deepEqual(await during(Promise.all([a.delete('x'), a.delete('x')])), [true, false])
   })
 
-  for (const options of [{}, { partition: byRange() }])
+  for (const options of [{}, { partition: new ByRange() }])
     test(`${name}: a keyspace lists in pages, in both directions (${options.partition?.name ?? 'hash'})`, async (t) => {
       const { join, during } = await start(t)
       const a = join<never>(0, options)
@@ -62,8 +62,8 @@ export function keyspaceContract(
 
   test(`${name}: a watch gets each change of another node once, also an expiry, and resumes`, async (t) => {
     const { join, during, until } = await start(t)
-    const a = join<number>(0, { partition: byRange() })
-    const b = join<number>(1, { partition: byRange() })
+    const a = join<number>(0, { partition: new ByRange() })
+    const b = join<number>(1, { partition: new ByRange() })
     const watched = (options: WatchOptions) => {
       const seen: string[] = []
       const note = ({ key, value }: KeyChange<number>): number => seen.push(`${key}=${value}`)
@@ -102,7 +102,7 @@ export function keyspaceContract(
 
   test(`${name}: a keyspace places rows by a column`, async (t) => {
     const { join, during } = await start(t)
-    const rows = join<never>(0, { partition: byColumn('city') })
+    const rows = join<never>(0, { partition: new ByColumn({ column: 'city' }) })
     const revision = await during(rows.put('ada', { city: 'London' } as never))
     t.true((await during(rows.put('ada', { city: 'Turin' } as never, { revision }))) > revision)
     t.deepEqual(
@@ -113,7 +113,7 @@ export function keyspaceContract(
 
   test(`${name}: a keyspace keeps groups of columns apart, and refuses a node with another partition`, async (t) => {
     const { join, during } = await start(t)
-    const rows = join<object>(0, { partition: columnGroups({ profile: ['name'], counts: ['visits'] }) })
+    const rows = join<object>(0, { partition: new ColumnGroups({ groups: { profile: ['name'], counts: ['visits'] } }) })
     await during(rows.put('ada', { name: 'Ada', visits: 1 }))
     await during(rows.put('ada', { visits: 2 }))
     t.deepEqual((await during(rows.get('ada')))?.value, { name: 'Ada', visits: 2 })

@@ -5,7 +5,6 @@ import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Growth } from '../embedded/host/growth.ts'
 import { host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
-import { KEPT_PREFIX } from '../embedded/host/peers.ts'
 import type { Host, HostListener, HostOptions } from '../embedded/host/protocol.ts'
 import { handoverMsAfter } from '../embedded/host/shutdown.ts'
 import type { ShardLoad } from '../embedded/placement/snapshot.ts'
@@ -124,7 +123,8 @@ export function joinKeyspace<V>(
     throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   if (owner !== undefined) closing.set(name, owner.stop())
   deleted.delete(name)
-  const prefix = isKept ? KEPT_PREFIX : 'keyspace'
+  // A node of 0.5.0 recognizes a kept host by this prefix.
+  const prefix = isKept ? 'troupe-kept' : 'keyspace'
   const partition = options.partition ?? byHash()
   const replicate = replicationOf(options.replicate, defaults?.copies)
   const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
@@ -343,7 +343,7 @@ function assembled<V>(
       : system.spawn(neverRefused(partition.front(client, clusterClockOf(system))), { name: `keyspace-rows-${name}` })
   const watch = (request: WatchRequest<V>): Watch => {
     if (partition.front !== undefined)
-      throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)
+      throw new InvalidOptionError('watch', 'partition', 'a ByHash or a ByRange', partition.name)
     return watches.start(request)
   }
   const rows = front as unknown as Ref<KeyspaceMessages<V>>

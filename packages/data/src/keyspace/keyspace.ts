@@ -94,9 +94,9 @@ export interface ListOptions extends KeyRange, AskOptions {
   readonly limit?: number
   /** Lists the last key first. Default false. */
   readonly reverse?: boolean
-  /** Only rows with this value in the `byColumn` column. Default: all. */
+  /** Only rows with this value in the `ByColumn` column. Default: all. */
   readonly column?: ColumnValue
-  /** Only these columns of `columnGroups`. Default: all. */
+  /** Only these columns of `ColumnGroups`. Default: all. */
   readonly columns?: readonly string[]
 }
 
@@ -110,7 +110,7 @@ export interface WatchOptions extends KeyRange {
    * discard the rows that are not delivered again. Default: a warning in the log.
    *
    * A shard retains its last 10,000 changes, up to 8 MiB. After a merge, the old shard's changes stay in memory for 10 minutes.
-   * The rows are also resent if the `after` position predates a restore, or was taken during the initial listing. A `multiWriter`
+   * The rows are also resent if the `after` position predates a restore, or was taken during the initial listing. A `MultiWriter`
    * watch resends the rows whenever it switches replicas.
    */
   readonly onLost?: () => void
@@ -119,7 +119,7 @@ export interface WatchOptions extends KeyRange {
 }
 
 export interface GetOptions extends AskOptions {
-  /** Only these columns of `columnGroups`. Default: all. */
+  /** Only these columns of `ColumnGroups`. Default: all. */
   readonly columns?: readonly string[]
 }
 
@@ -199,8 +199,8 @@ export class Keyspace<V> {
    * key on this node run in order, and queued updates share one write. `timeoutMs` limits each step: the wait in the queue, the
    * read and the write.
    *
-   * Queued updates share a read and a write only if they have the same `timeoutMs`, and never with `byColumn`, `columnGroups` or
-   * `voting`. An update that times out in the queue is an exception to the order.
+   * Queued updates share a read and a write only if they have the same `timeoutMs`, and never with `ByColumn`, `ColumnGroups` or
+   * `Voting`. An update that times out in the queue is an exception to the order.
    *
    * @param change returns the new value; undefined deletes the key
    * @returns the new value
@@ -225,7 +225,7 @@ export class Keyspace<V> {
    * @param range a key prefix, or a start and an end
    * @param onChange called on this node for each change
    * @returns a handle that ends the watch and reports its position
-   * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`, and for a position of other keys
+   * @throws {InvalidOptionError} for a keyspace with `ByColumn` or `ColumnGroups`, and for a position of other keys
    */
   watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): Watch {
     const options: WatchOptions = withoutPrefix('watch', range)
@@ -251,7 +251,7 @@ export class Keyspace<V> {
    * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
    *
    * A node with a disk stays drained if it restarts within `replaceAfterMs`. A drained node's last log file may still contain
-   * rows. While another node is absent, a drain can finish only with `consensus` or `voting`.
+   * rows. While another node is absent, a drain can finish only with `Majority` or `Voting`.
    *
    * @param node the node's `id` in `status`
    * @returns rejects with {@link InvalidOptionError} for an unknown id, and with {@link KeyspaceUnavailableError}

@@ -2,7 +2,7 @@
 
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { byHash } from '../index.ts'
+import { ByHash } from '../index.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
 
 test('a single node serves after a restart without waiting for an election', async (t) => {
@@ -30,7 +30,7 @@ test('a quiet shard saves a snapshot of the rows that only its log has', async (
 
 test('a page is full also when one shard has far more than its share of the rows', async (t) => {
   const { on, during } = await simulated(['a'], () => ({ shards: 8 }))
-  const { positionOf } = byHash()
+  const { positionOf } = new ByHash()
   const all = Array.from({ length: 1_500 }, (_, i) => `key ${i}`)
   const keys = all.filter((key, i) => positionOf(key) < '2' || i % 50 === 0).sort()
   await during(Promise.all(keys.map((key) => on('a').put(key, 0, ASK))))

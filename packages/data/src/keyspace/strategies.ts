@@ -50,7 +50,13 @@ export class ByRange extends BuiltInPartition {
   }
 }
 
-/** Partitions rows by the value of a column, so that a listing of one value queries one shard. See {@link byColumn} for its costs. */
+/**
+ * Partitions rows by the value of a column, so that `list({ column: 'Berlin' })` queries only the shard with these rows. A row
+ * moves when its value changes. The values are strings, numbers, booleans or null.
+ *
+ * A directory maps each key to its location. So `get` and `put` take two steps, and a `put` that inserts or moves a row takes six.
+ * Such a `put` makes five writes.
+ */
 export class ByColumn extends BuiltInPartition {
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: { readonly column: string }) {
@@ -59,7 +65,13 @@ export class ByColumn extends BuiltInPartition {
   }
 }
 
-/** Stores each group of columns in its own shards. See {@link columnGroups} for its rules. */
+/**
+ * Stores each group of columns in its own shards, so that a request touches only the groups that it needs. `put` writes the groups
+ * in its value; `get` and `list` read the groups in their option `columns`. Ungrouped columns form one more group.
+ *
+ * Each group of a row has its own revision. A change to several groups is not atomic, and a read of several returns the revision -1.
+ * Group by access pattern: separate frequently changed columns from large ones. A column may be in only one group.
+ */
 export class ColumnGroups extends BuiltInPartition {
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: { readonly groups: Readonly<Record<string, readonly string[]>> }) {

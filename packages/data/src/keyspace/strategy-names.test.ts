@@ -20,35 +20,33 @@ async function cluster(join) {
   return { world, joined }
 }
 
-for (const [made, earlier] of [
-  [new Majority({ reads: 'lease' }), data.consensus({ reads: 'lease' })],
-  [new PrimaryBackup({ acks: 2, reads: 'any' }), data.primaryBackup({ acks: 2, reads: 'any' })],
-  [new Synchronous({ copies: 3 }), data.synchronous({ copies: 3 })],
-  [new Asynchronous(), data.asynchronous()],
-  [new data.MultiWriter({ copies: 2 }), data.multiWriter({ copies: 2 })],
-  [new data.Voting({ validate }), data.voting({ validate })],
-])
-  test.serial(`nodes with new ${made.constructor.name}() and with its earlier spelling share a keyspace`, async (t) => {
-    const { world, joined } = await cluster((system, name) => {
-      const options =
-        name === 'a'
-          ? { replicate: earlier, partition: data.byRange() }
-          : { replicate: made, partition: new data.ByRange() }
-      return data.keyspace(system, 'rows', options)
-    })
-    await world.advance(8_000)
-    await world.during(joined.a.put('key', 1))
-    await world.advance(3_000)
-    t.is((await world.during(joined.b.get('key'))).value, 1)
-    t.like(replicationOf(made), { name: earlier.name, copies: earlier.copies, guarantee: earlier.guarantee })
-  })
-
-test('each class of a partition has the members of its earlier spelling', (t) => {
+test('the strategies have the names that shard maps store', (t) => {
+  const replications = [
+    ...[new Majority(), new Majority({ reads: 'lease' }), new PrimaryBackup(), new Synchronous(), new Asynchronous()],
+    ...[new data.MultiWriter(), new data.Voting({ validate })],
+  ]
   const groups = { profile: ['name'] }
-  const summaryOf = (partition) => [partition.name, partition.starts(4), Object.keys(partition)]
+  const partitions = [
+    new data.ByHash(),
+    new data.ByRange(),
+    new data.ByColumn({ column: 'city' }),
+    new data.ColumnGroups({ groups }),
+  ]
   t.deepEqual(
-    [new data.ByHash(), new data.ByColumn({ column: 'city' }), new data.ColumnGroups({ groups })].map(summaryOf),
-    [data.byHash(), data.byColumn('city'), data.columnGroups(groups)].map(summaryOf),
+    replications.map((one) => replicationOf(one).name),
+    [
+      'consensus',
+      'consensus with leases',
+      'primary-backup',
+      'synchronous',
+      'asynchronous',
+      'multi-writer/last-writer',
+      'voting',
+    ],
+  )
+  t.deepEqual(
+    partitions.map(({ name }) => name),
+    ['hash', 'range', 'column city', 'columns [["profile",["name"]]]'],
   )
 })
 
@@ -67,7 +65,7 @@ test('a strategy that only one of groups and keyspaces has is refused by the oth
   const system = await createSystem({ name: 'a', runtime: manualRuntime() })
   const own = { name: 'majority', acknowledgements: () => 1 }
   t.throws(() => data.keyspace(system, 'rows', { replicate: own }), { message: /new Majority\(\)/ })
-  t.throws(() => replicaGroup(system, 'rows', machine, { strategy: data.synchronous() }), {
-    message: /new Synchronous\(\)/,
+  t.throws(() => replicaGroup(system, 'rows', machine, { strategy: new data.MultiWriter() }), {
+    message: /new Majority\(\)/,
   })
 })

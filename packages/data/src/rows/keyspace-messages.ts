@@ -12,9 +12,9 @@ export interface KeyspaceMessages<V> {
 }
 
 export interface PageRequest extends Listing {
-  /** Only rows with this value in the `byColumn` column. Default: all. */
+  /** Only rows with this value in the `ByColumn` column. Default: all. */
   readonly column?: ColumnValue
-  /** Only these columns of `columnGroups`. Default: all. */
+  /** Only these columns of `ColumnGroups`. Default: all. */
   readonly columns?: readonly string[]
   /** The `MergedListing` that has read the previous page. Default: the page is read on its own. @internal */
   readonly merged?: object
@@ -22,11 +22,11 @@ export interface PageRequest extends Listing {
 
 export interface GetRequest {
   readonly key: string
-  /** Only these columns of `columnGroups`. Default: all. */
+  /** Only these columns of `ColumnGroups`. Default: all. */
   readonly columns?: readonly string[]
 }
 
-/** A value by which `byColumn` places rows. A missing column counts as null. */
+/** A value by which `ByColumn` places rows. A missing column counts as null. */
 export type ColumnValue = string | number | boolean | null
 
 export interface PutRequest<V> {

@@ -63,7 +63,7 @@ export type BatchResult =
   | { readonly conflict: { readonly key: string; readonly revision: number } }
   /** Another shard owns one of the keys. Nothing was changed. */
   | { readonly elsewhere: true }
-  /** Too few replicas voted for the batch with this first key. Only with `voting`. */
+  /** Too few replicas voted for the batch with this first key. Only with `Voting`. */
   | { readonly rejected: string }
 
 /** A row as it is stored. */

@@ -93,9 +93,7 @@ const meters: Extension<Map<Disk | string, DiskMeter>> = /* @__PURE__ */ extensi
 export function diskMeterOf(system: ActorSystem, disk: Disk): DiskMeter {
   const all = system.extension(meters)
   const place = diskFolders.get(disk) ?? disk
-  const meter = all.get(place) ?? new DiskMeter(system, disk)
-  all.set(place, meter)
-  return meter
+  return all.getOrInsertComputed(place, () => new DiskMeter(system, disk))
 }
 
 /** Times the writes to a disk. */

@@ -23,7 +23,7 @@ export interface KeyspaceStatus {
    */
   readonly waitingFor: readonly string[]
   /**
-   * The number of replicas of shards and of the shard map that are moving to another node. With `multiWriter` it includes removed
+   * The number of replicas of shards and of the shard map that are moving to another node. With `MultiWriter` it includes removed
    * local replicas that still hand over writes.
    */
   readonly moving: number
@@ -36,7 +36,7 @@ export interface KeyspaceStatus {
    * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them
    * wait until enough nodes are back. A shard that has had no leader for 10 s counts too, whatever the cause.
    *
-   * `primaryBackup` needs `acks` + 1 replicas. `synchronous`, `asynchronous` and `multiWriter` need one replica.
+   * `PrimaryBackup` needs `acks` + 1 replicas. `Synchronous`, `Asynchronous` and `MultiWriter` need one replica.
    */
   readonly withoutMajority: number
   /** The number of shards that would lose their quorum with one more node. */
@@ -95,7 +95,7 @@ export interface NodeStatus {
    *
    * A slow disk is reported until 10 s after its last slow write. During that time, the node serves watches only for shards that
    * it leads. A slow commit is still acknowledged if it completes within the request's timeout. After a 5 s stall, the node gives
-   * up leadership of the shard map and, with `consensus`, of its idle shards.
+   * up leadership of the shard map and, with `Majority`, of its idle shards.
    */
   readonly problem: string | null
   /** Absent unless it is online, and its data folder has files that a repair has set aside. */

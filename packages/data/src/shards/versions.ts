@@ -10,7 +10,7 @@ import { type Named, titleOf } from '../rows/errors.ts'
 /** The release whose formats this code writes. */
 export const CURRENT = 3
 /** The oldest release whose nodes work beside this one. It reads the formats of `CURRENT` unless that is higher. */
-export const OLDEST = 4
+export const OLDEST = 5
 /** The release of all data that name none. `keepRelease` can keep it. */
 export const UNNAMED = 2
 
@@ -34,7 +34,8 @@ export function releaseName(release: number): string {
   return `0.${release}`
 }
 
-const NAMED: readonly number[] = [UNNAMED, CURRENT, OLDEST]
+/** The values of `keepRelease`. */
+const NAMED: readonly number[] = Array.from({ length: OLDEST - UNNAMED + 1 }, (_, i) => UNNAMED + i)
 
 /** @returns the release of its formats; undefined unless this code can work as that release */
 export function releaseNamed(name: unknown): number | undefined {
@@ -56,11 +57,11 @@ export function rollbackFrom(required: number): string | null {
 // Nodes before `OLDEST`
 
 /** Whether a host of the embedded store is outdated. That field has been in its facts since `OLDEST`. */
-export function isOutdatedHost(facts: { readonly leading?: unknown }): boolean {
-  return facts.leading === undefined
+export function isOutdatedHost(facts: { readonly isListed?: unknown }): boolean {
+  return facts.isListed === undefined
 }
 
-/** Whether a connected node is outdated. The tables of an engine do not show that. */
+/** Whether a connected node is outdated. The tables of an engine do not show that, and the handshake only up to 0.3.0. */
 export function isOutdatedPeer(system: ActorSystem, uid: string): boolean {
   return internalsOf(system).lacksWaitReports(uid)
 }

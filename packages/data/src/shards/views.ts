@@ -1,4 +1,4 @@
-// A node's reports to consoles about its keyspaces and entities. All views are plain data. Older nodes leave out the optional fields.
+// A node's reports to consoles about its keyspaces and entities. All views are plain data.
 import type { HotKey } from './busy-time.ts'
 import type { ReleaseStatus } from './status.ts'
 
@@ -110,7 +110,7 @@ export interface EntitiesView {
   readonly undelivered?: number
   /** Entities that cannot start. */
   readonly failing?: number
-  /** At most 100, the oldest first. Absent in 0.4.0. */
+  /** At most 100, the oldest first. */
   readonly waiting?: readonly WaitingView[]
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]

@@ -1,19 +1,10 @@
 import { protocol } from '@troupe/core'
+import { PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { MAX_STAGED_BYTES, StagedPayloads } from '../entities/region/staged-payloads.ts'
-import {
-  byRange,
-  entities,
-  entity,
-  keyspace,
-  memoryEngine,
-  multiWriter,
-  primaryBackup,
-  store,
-  voting,
-} from '../index.ts'
+import { ByRange, entities, entity, keyspace, MultiWriter, memoryEngine, store, Voting } from '../index.ts'
 
 const MIB = 1024 * 1024
 /** The largest byte string: its length takes 5 bytes. */
@@ -101,7 +92,7 @@ slowTest('a value of 15 MiB is written while other keys are served, and its own 
 })
 
 slowTest('large values survive a split, a replaced node and a restart of all nodes [release]', async (t) => {
-  const { world, nodes, during, get, run } = await start({ rows: { partition: byRange(), maxShardBytes: 4 * MIB } })
+  const { world, nodes, during, get, run } = await start({ rows: { partition: new ByRange(), maxShardBytes: 4 * MIB } })
   const sizes = { a: 900_000, b: 900_000, c: 1, d: 4.5 * MIB }
   for (const [key, size] of Object.entries(sizes)) await during(nodes.a.rows.put(key, bytesOf(size), ASK))
   await world.advance(5_000)
@@ -121,9 +112,9 @@ slowTest('large values survive a split, a replaced node and a restart of all nod
 })
 
 const STRATEGIES = {
-  primaryBackup: primaryBackup(),
-  voting: voting({ validate: () => true }),
-  multiWriter: multiWriter(),
+  primaryBackup: new PrimaryBackup(),
+  voting: new Voting({ validate: () => true }),
+  multiWriter: new MultiWriter(),
 }
 for (const [name, replicate] of Object.entries(STRATEGIES))
   slowTest(`${name} replicates a value above the size of a Raft operation`, async (t) => {

@@ -1,10 +1,11 @@
 // [slow] [release]
 import { actor, keepMajority, protocol, staticSeeds } from '@troupe/core'
 import { consumer, producer, singleton, topic, topics } from '@troupe/core/cluster'
+import { Asynchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { asynchronous, entities, entity, keyspace, memoryEngine, multiWriter, query, store, voting } from '../index.ts'
+import { entities, entity, keyspace, MultiWriter, memoryEngine, query, store, Voting } from '../index.ts'
 
 const PATIENT = { timeoutMs: 90_000 }
 const Echo = protocol('echo')
@@ -339,8 +340,12 @@ for (const storage of ['disks', 'engine']) {
   })
 }
 
-const validated = () => voting({ validate: () => true })
-for (const [name, replicate] of Object.entries({ asynchronous, multiWriter, voting: validated }))
+const validated = () => new Voting({ validate: () => true })
+for (const [name, replicate] of Object.entries({
+  asynchronous: () => new Asynchronous(),
+  multiWriter: () => new MultiWriter(),
+  voting: validated,
+}))
   slowTest(
     `a keyspace with ${name} replicas and its watches work after each node has rejoined [release]`,
     async (t) => {

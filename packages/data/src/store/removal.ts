@@ -164,7 +164,7 @@ interface NodeAction {
 
 /**
  * Extends the store's drain or removal of a node to the replica groups of this node. A group that refuses is only logged if the store
- * knows the node, because such a call has succeeded in 0.4.0.
+ * knows the node, because the store's part has taken effect.
  */
 export async function withGroups(system: ActorSystem, action: NodeAction): Promise<void> {
   const { groups } = system.extension(storeActions)

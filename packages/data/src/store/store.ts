@@ -95,8 +95,11 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   }
   // The methods of a disk are not enumerable, so it passes as empty options.
   if ('open' in options && 'sync' in options)
-    system.log.warn(
-      'store ignores a disk in place of its options, and keeps the data in memory; call store(system, { disk })',
+    throw new InvalidOptionError(
+      'store',
+      'options',
+      'an object that has the disk, as in store(system, { disk })',
+      'a disk',
     )
   const listing = system.extension(connections)
   if (engine !== undefined && listing.size > 0 && !listing.has(engine))

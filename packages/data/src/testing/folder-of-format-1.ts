@@ -7,5 +7,5 @@ const gzipped: Record<string, string> = JSON.parse(
 
 /** The files that 0.1.0 has left after a crash: 23 rows in `rows`, one of its shards with a snapshot file, and 5 in `other`. */
 export const FORMAT_1: ReadonlyMap<string, Uint8Array> = new Map(
-  Object.entries(gzipped).map(([name, text]) => [name, new Uint8Array(gunzipSync(Buffer.from(text, 'base64')))]),
+  Object.entries(gzipped).map(([name, text]) => [name, new Uint8Array(gunzipSync(Uint8Array.fromBase64(text)))]),
 )

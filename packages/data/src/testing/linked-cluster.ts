@@ -1,30 +1,28 @@
 import { type ActorSystem, type LogSink, protocol } from '@troupe/core'
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { type SimulatedNode, World, type WorldOptions } from '@troupe/testkit'
 import {
-  asynchronous,
-  consensus,
   type Entities,
   entities,
   entity,
   type Keyspace,
+  type KeyspaceOptions,
   keyspace,
+  MultiWriter,
   memoryEngine,
-  multiWriter,
-  primaryBackup,
   query,
-  type Replication,
   store,
-  synchronous,
 } from '../index.ts'
 
+type Replication = NonNullable<KeyspaceOptions['replicate']>
 type LinkModel = NonNullable<WorldOptions['network']>
 
 export const STRATEGIES: Readonly<Record<string, () => Replication>> = {
-  consensus: () => consensus(),
-  primaryBackup: () => primaryBackup(),
-  synchronous: () => synchronous({ copies: 3 }),
-  asynchronous: () => asynchronous({ copies: 3 }),
-  multiWriter: () => multiWriter(),
+  consensus: () => new Majority(),
+  primaryBackup: () => new PrimaryBackup(),
+  synchronous: () => new Synchronous({ copies: 3 }),
+  asynchronous: () => new Asynchronous({ copies: 3 }),
+  multiWriter: () => new MultiWriter(),
 }
 
 /** A link with that round trip, and that bandwidth in Mbit/s. */

@@ -1,4 +1,4 @@
-/** Lets clients use the runs of a workflow. The client's server translates their messages, so a run may be on an older node. */
+/** Lets clients use the runs of a workflow. The client's server translates their messages. */
 
 import {
   type ActorSystem,

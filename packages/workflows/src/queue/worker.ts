@@ -107,8 +107,8 @@ export class Worker {
   /** Set while the rate limit has no start in sight. The worker then takes no job. */
   #pause: Cancellable | null = null
   #isDispatching = false
-  #stopping: Promise<void> | null = null
-  #onDrained: (() => void) | null = null
+  /** Set by `stop`, and resolved when the worker has drained. */
+  #stopping: PromiseWithResolvers<void> | null = null
   /** Set while the system stops. Called when the worker has no more jobs. */
   #onIdle: (() => void) | null = null
   readonly #removeStopTask: () => void
@@ -174,14 +174,17 @@ export class Worker {
    * @returns resolves when the running jobs have ended, and their outcomes are saved or their leases have expired. Never rejects
    */
   stop(): Promise<void> {
-    this.#stopping ??= new Promise((resolve) => {
-      this.#onDrained = resolve
-    })
+    this.#stopping ??= Promise.withResolvers()
     this.#pause?.cancel()
     for (const following of this.#following.values()) following.unsubscribe()
     for (const run of this.#unstarted) this.#putBack(run)
     this.#dispatchSoon()
-    return this.#stopping
+    return this.#stopping.promise
+  }
+
+  /** Calls `stop`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
   }
 
   /** Shuts down, and leaves the rest of its time to the workers that return for the last steps. */
@@ -319,7 +322,7 @@ export class Worker {
           `a worker of queue "${name}" has stopped with ${unsaved} unsaved outcomes; those jobs may run again`,
         )
       this.#removeStopTask()
-      this.#onDrained?.()
+      this.#stopping?.resolve()
       return
     }
     if (this.#onIdle !== null && links.every(({ runs }) => runs.size === 0)) this.#onIdle()

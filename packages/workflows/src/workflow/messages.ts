@@ -58,7 +58,7 @@ export interface Block {
   readonly by?: string
   /** Whether the function awaits something other than a call. A replay shows that only after that wait has ended. */
   readonly isStray?: boolean
-  /** See `RunInfo`. A node of 0.4.0 drops it, and treats the run like any blocked one. */
+  /** See `RunInfo`. */
   readonly isDead?: boolean
 }
 
@@ -226,7 +226,7 @@ export interface RunMessages {
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null
-  /** With `stranded`, it also checks the code. That is no message of its own, because a node of 0.4.0 would lend its shard for one. */
+  /** With `stranded`, it also checks the code. */
   $times: (check?: 'stranded') => RunTimes & { readonly isStranded?: boolean }
   $history: (start: number | undefined) => Timeline
   /** For a schedule. @returns null, or what its pattern must be */

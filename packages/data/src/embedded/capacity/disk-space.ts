@@ -23,9 +23,7 @@ const spaces = /* @__PURE__ */ extension('disk-spaces', () => new Map<DiskMeter,
 /** The space on a disk, which all keyspaces on it share. */
 export function diskSpaceOf(system: ActorSystem, meter: DiskMeter): DiskSpace {
   const all = system.extension(spaces)
-  const space = all.get(meter) ?? new DiskSpace(system, meter)
-  all.set(meter, space)
-  return space
+  return all.getOrInsertComputed(meter, () => new DiskSpace(system, meter))
 }
 
 /**

@@ -67,7 +67,7 @@ async function swap(control: ControlClient, changes: readonly MapChange[]): Prom
 /** Most entries are a whole map, so a snapshot costs about as much as one entry, and a long log would slow down each start. */
 const SNAPSHOT_EVERY = 32
 
-/** The control group is replicated like any shard with `consensus`. */
+/** The control group is replicated like any shard with `Majority`. */
 export const CONTROL: Consensus = /* @__PURE__ */ new Consensus(3, 'index', SNAPSHOT_EVERY)
 
 /** Changes the shard map from any node, through a client of the control group. */

@@ -143,7 +143,7 @@ export class Controller {
   #awaitsTakeover({ control }: ShardMap, hosts: readonly HostView[]): boolean {
     const mayLead = ({ node, isAvailable }: HostView): boolean =>
       isAvailable && control.copies.some((one) => one.node === node)
-    return this.#options.isKept && hosts.some((host) => host.isKept !== true && mayLead(host))
+    return this.#options.isKept && hosts.some((host) => !host.isKept && mayLead(host))
   }
 
   async #balance(control: ControlClient, map: ShardMap, hosts: readonly HostView[], nodes: Nodes): Promise<void> {
@@ -225,7 +225,7 @@ export class Controller {
 
   /** Stand-ins take no work, however idle they are. */
   #withoutStandIns(hosts: readonly HostView[]): readonly HostView[] {
-    return this.#options.isKept ? hosts : hosts.filter(({ isKept }) => isKept !== true)
+    return this.#options.isKept ? hosts : hosts.filter(({ isKept }) => !isKept)
   }
 
   #needsMoreShards(map: ShardMap, hosts: readonly HostView[]): boolean {
@@ -440,7 +440,7 @@ function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
       priority,
       isHealthy: isCurrent && problem === null,
       canLead,
-      isKept: host.isKept === true,
+      isKept: host.isKept,
       cpu,
     }
   }

@@ -32,14 +32,14 @@ export interface HostFacts {
   readonly keyspace: string | null
   /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
   readonly elsewhere: string | null
-  /** Whether its catalog lists the keyspace as created. This field and the next two are absent in 0.4.0. */
-  readonly isListed?: boolean
+  /** Whether its catalog lists the keyspace as created. */
+  readonly isListed: boolean
   /** Whether its program does not open the keyspace. */
-  readonly isKept?: boolean
-  /** Whether such a host would hold replicas. In its answers, `holdsCopies` also says that it is needed, for controllers of 0.4.0. */
+  readonly isKept: boolean
+  /** Such a host of 0.5.0 sends this as the real value of `holdsCopies`. */
   readonly standsBy?: boolean
-  /** Whether its program opens no type at all, and it has not just arrived to replace a node. Absent in 0.4.0. See `withStandIns`. */
-  readonly isBystander?: boolean
+  /** Whether its program opens no type at all, and it has not just arrived to replace a node. See `withStandIns`. */
+  readonly isBystander: boolean
   readonly holdsCopies: boolean
   /** Whether it will hold replicas once it is admitted, and nothing has gone wrong so far. */
   readonly isArriving: boolean
@@ -48,8 +48,8 @@ export interface HostFacts {
   readonly zone: string | null
   /** See `Location`. */
   readonly machine: string | null
-  /** Whether its controller leaves the replicas of a stopping node demoted. Absent in 0.4.0. */
-  readonly keepsDemotions?: true
+  /** A stopping node of 0.5.0 gives up its votes only if all hosts send this. */
+  readonly keepsDemotions: true
   /** See `ClusterRelease.accepted`. */
   readonly release: number
   /** The release that its saved map requires. */
@@ -87,8 +87,8 @@ export interface HostFacts {
   readonly shortage: Shortage | null
   /** The same for the disk of the keyspace. */
   readonly diskShortage: Shortage | null
-  /** Describes a step of its controller that keeps failing. Unlike `problem`, it does not affect its replicas. Absent in 0.4.0. */
-  readonly controllerProblem?: string | null
+  /** Describes a step of its controller that keeps failing. Unlike `problem`, it does not affect its replicas. */
+  readonly controllerProblem: string | null
   /** Empty unless it is the controller. */
   readonly moves: readonly SlowMove[]
   /** Null if its runtime does not measure the load. */

@@ -6,7 +6,7 @@ import { type HostView, successorsOf } from './hosts.ts'
 /** Changes the number of replicas when all `awaited` nodes are online, and all programs request the same new number. */
 export function withReplicaCount(map: ShardMap, hosts: readonly HostView[], awaited: readonly string[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
-  const asking = following.filter(({ isKept }) => isKept !== true)
+  const asking = following.filter(({ isKept }) => !isKept)
   const copies = asking[0]?.copies ?? map.terms.copies
   if (copies === map.terms.copies || asking.some((host) => host.copies !== copies)) return map
   const areAll = awaited.every((node) => following.some((host) => host.node === node))

@@ -15,11 +15,11 @@ import type { HostView } from './hosts.ts'
 
 /** Marks the hosts that are not needed as stand-ins. Those without replicas count as nodes that hold none. */
 export function withStandIns(map: ShardMap | null, hosts: readonly HostView[]): readonly HostView[] {
-  if (map === null || hosts.every(({ isKept }) => isKept !== true)) return hosts
+  if (map === null || hosts.every(({ isKept }) => !isKept)) return hosts
   const holders = nodesOf(map)
   const usable = presentHosts(map, hosts).filter(({ node }) => !map.draining.includes(node))
-  const own = usable.filter(({ isKept }) => isKept !== true)
-  const kept = usable.filter(({ isKept }) => isKept === true)
+  const own = usable.filter(({ isKept }) => !isKept)
+  const kept = usable.filter(({ isKept }) => isKept)
   // The program's only node may be restarting.
   if (own.length === 0 && !hasAbsentNodes(map, hosts)) return hosts
   const holding = own.length === 0 ? kept.filter(({ node }) => holders.has(node)).length : 0
@@ -27,7 +27,7 @@ export function withStandIns(map: ShardMap | null, hosts: readonly HostView[]): 
   const count = isLoneBystander(holders, own, kept) ? 0 : Math.max(forShards, controlReplicas(0) - own.length)
   const needed = chosen(map, own, kept, count)
   return hosts.map((host) => {
-    if (host.isKept !== true || map.draining.includes(host.node)) return host
+    if (!host.isKept || map.draining.includes(host.node)) return host
     const rank = needed.indexOf(host.node)
     if (rank !== -1) return rank < forShards ? host : { ...host, spared: 'shards' }
     if (holders.has(host.node)) return kept.includes(host) ? { ...host, spared: 'all' } : host
@@ -48,7 +48,7 @@ function isLoneBystander(holders: ReadonlySet<string>, own: readonly HostView[],
 /** Whether a shard has replicas only on stand-ins and absent nodes, although a node could run its entities. */
 export function awaitsOwnNode(map: ShardMap, hosts: readonly HostView[]): boolean {
   const usable = presentHosts(map, hosts).filter(({ node }) => !map.draining.includes(node))
-  const own = usable.filter(({ isKept }) => isKept !== true).map(({ node }) => node)
+  const own = usable.filter(({ isKept }) => !isKept).map(({ node }) => node)
   if (own.length === 0 || own.length === usable.length || own.length >= map.terms.copies) return false
   return map.shards.some(({ copies }) => copies.every(({ node }) => !own.includes(node)))
 }

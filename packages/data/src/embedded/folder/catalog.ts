@@ -172,7 +172,7 @@ export class Catalog {
     return this.#writers.length === 1 && this.#writers[0] === this.#system.name
   }
 
-  /** The uids of the nodes that keep this list. Those of 0.4.0 do not. */
+  /** The uids of the nodes that keep this list. */
   get nodes(): ReadonlySet<string> {
     return new Set([this.#system.uid, ...this.#system.findAll(protocol(EXCHANGE)).map(nodeOf)])
   }

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
+import { Majority } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { consensus, KeyspaceFolderError, keyspace, readFolders } from '../../index.ts'
+import { KeyspaceFolderError, keyspace, readFolders } from '../../index.ts'
 import { FORMAT_1 } from '../../testing/folder-of-format-1.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
@@ -158,7 +159,7 @@ for (const copies of [3, 1])
   slowTest(
     `a corrupt log ${copies === 1 ? 'stays for a keyspace that needs it' : 'is set aside'}, and the others move on`,
     async (t) => {
-      const program = { keyspaces: { rows: {}, other: { shards: 3, replicate: consensus({ copies }) } } }
+      const program = { keyspaces: { rows: {}, other: { shards: 3, replicate: new Majority({ copies }) } } }
       const cluster = await StoreCluster.start('abc', program)
       await cluster.fill('a', 20)
       await cluster.fill('a', 20, 'other')

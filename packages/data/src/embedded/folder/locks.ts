@@ -28,8 +28,7 @@ export class Locks {
 
   /** @param use runs for the first holder @returns false if the holder had the lock already @throws {FileInUseError} */
   hold(name: string, holder: object, use?: Use): Promise<boolean> {
-    const lock: Lock = this.#locks.get(name) ?? { holders: new Set(), serial: new Serial() }
-    this.#locks.set(name, lock)
+    const lock = this.#locks.getOrInsertComputed(name, () => ({ holders: new Set(), serial: new Serial() }))
     return lock.serial.run(async () => {
       if (lock.holders.has(holder)) return false
       if (lock.holders.size === 0) {

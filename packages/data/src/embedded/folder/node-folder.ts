@@ -28,9 +28,7 @@ const folders = /* @__PURE__ */ extension('node-folders', () => new Map<DiskMete
 export function nodeFolderOf(system: ActorSystem, disk: Disk): NodeFolder {
   const all = system.extension(folders)
   const meter = diskMeterOf(system, disk)
-  const folder = all.get(meter) ?? new NodeFolder(system, disk, meter)
-  all.set(meter, folder)
-  return folder
+  return all.getOrInsertComputed(meter, () => new NodeFolder(system, disk, meter))
 }
 
 /**
@@ -71,9 +69,7 @@ export class NodeFolder {
 
   /** All parts of a system share this object, because a file that one reads cannot be opened, replaced or removed by another. */
   recordOf(keyspace: string): RecordFile<NodeRecord> {
-    const file = this.#records.get(keyspace) ?? nodeRecordFile(this.disk, keyspace)
-    this.#records.set(keyspace, file)
-    return file
+    return this.#records.getOrInsertComputed(keyspace, () => nodeRecordFile(this.disk, keyspace))
   }
 
   /** Whether a part of this system uses the files of a keyspace. */

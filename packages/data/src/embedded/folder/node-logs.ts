@@ -36,9 +36,7 @@ export class NodeLogs {
   }
 
   named(name: string): NodeLog {
-    const log = this.#logs.get(name) ?? new NodeLog(this.#folder.disk, name, this.#logger)
-    this.#logs.set(name, log)
-    return log
+    return this.#logs.getOrInsertComputed(name, () => new NodeLog(this.#folder.disk, name, this.#logger))
   }
 
   /** See `Locks.hold`. */

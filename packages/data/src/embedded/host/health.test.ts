@@ -1,10 +1,10 @@
 import type { AskError, Ref } from '@troupe/core'
 import { internalsOf, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
+import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
-import { consensus, primaryBackup } from '../../index.ts'
 import { backupNode } from '../../local/backup-agent.ts'
 import type { KeyspaceView } from '../../shards/views.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
@@ -283,15 +283,15 @@ async function replaceDisk(cluster: StoreCluster, node: string, program: Program
   }
 }
 
-for (const [names, replicate] of [
-  ['abc', consensus],
-  ['abcd', consensus],
-  ['abc', primaryBackup],
+for (const [names, Strategy] of [
+  ['abc', Majority],
+  ['abcd', Majority],
+  ['abc', PrimaryBackup],
 ] as const)
   slowTest(
-    `${names.length} nodes with ${replicate.name} lose no row when each gets an empty disk as soon as the last one is ready [release]`,
+    `${names.length} nodes with ${Strategy.name} lose no row when each gets an empty disk as soon as the last one is ready [release]`,
     async (t) => {
-      const program = { keyspaces: { rows: { shards: 2, replicate: replicate() } } }
+      const program = { keyspaces: { rows: { shards: 2, replicate: new Strategy() } } }
       const cluster = await StoreCluster.start(names, program)
       await cluster.fill('a', 20)
       for (const node of 'abc') {

@@ -2,13 +2,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { actor, createSystem, type Disk, InvalidOptionError, type LogSink, protocol } from '@troupe/core'
 import { raftGroup } from '@troupe/strategies/consensus'
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import {
-  asynchronous,
-  byRange,
-  consensus,
+  ByRange,
   counters,
   type Keyspace,
   type KeyspaceOptions,
@@ -17,13 +16,11 @@ import {
   keyspace,
   type MergeConflict,
   type MergeRule,
-  multiWriter,
+  MultiWriter,
   type NodeStatus,
-  primaryBackup,
   type Replication,
   sets,
-  synchronous,
-  voting,
+  Voting,
   WriteRejectedError,
 } from '../../index.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
@@ -66,7 +63,7 @@ slowTest(
 
 slowTest('one node soon leads all shards of a small keyspace, and another one after its end', async (t) => {
   const leaders = new Map<string, string | null>()
-  const plain = consensus()
+  const plain = new Majority()
   const copy: Replication['copy'] = (options) => {
     const onLeader = (leader: string | null): void => {
       leaders.set(options.group, leader)
@@ -74,7 +71,7 @@ slowTest('one node soon leads all shards of a small keyspace, and another one af
     }
     return plain.copy({ ...options, onLeader })
   }
-  const replicate = Object.assign(consensus(), { copy })
+  const replicate = Object.assign(new Majority(), { copy })
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({ shards: 4, replicate }))
   const leading = (): string[] => [...new Set([...leaders.values()].map((id) => String(id).split('.')[0]!))]
   await during(on('a').put('n', 0, ASK))
@@ -92,7 +89,7 @@ slowTest('one node soon leads all shards of a small keyspace, and another one af
   t.not(leading()[0], first)
 })
 
-for (const partition of [undefined, byRange()]) {
+for (const partition of [undefined, new ByRange()]) {
   slowTest(
     `shards by ${partition?.name ?? 'hash'} split as they grow, merge as they shrink, and lose nothing`,
     async (t) => {
@@ -163,7 +160,7 @@ slowTest('the copies of a node count as missing as soon as its connection is los
   t.like(await during(on('a').status()), { missing: 2, withoutMajority: 0 })
 })
 
-for (const replicate of [synchronous(), consensus()])
+for (const replicate of [new Synchronous(), new Majority()])
   slowTest(
     `a restarted copy with ${replicate.name} counts as missing until another one can be spared [release]`,
     async (t) => {
@@ -227,7 +224,11 @@ async function withMaps(options: KeyspaceOptions) {
 }
 
 test('the map names the new owner of a span before the transfer ends, in a split and in a merge', async (t) => {
-  const { world, rows, maps, untilShards } = await withMaps({ partition: byRange(), shards: 1, maxShardBytes: 1_000 })
+  const { world, rows, maps, untilShards } = await withMaps({
+    partition: new ByRange(),
+    shards: 1,
+    maxShardBytes: 1_000,
+  })
   const growAndShrink = async (): Promise<void> => {
     for (const key of ['a', 'b']) await rows.put(key, 'x'.repeat(600))
     await untilShards(2)
@@ -258,7 +259,11 @@ test('shards that a bulk load has made far too large split at the same time, and
 })
 
 test('a split that ends during a merge leaves the merge its source', async (t) => {
-  const { world, rows, maps, untilShards } = await withMaps({ partition: byRange(), shards: 1, maxShardBytes: 1_000 })
+  const { world, rows, maps, untilShards } = await withMaps({
+    partition: new ByRange(),
+    shards: 1,
+    maxShardBytes: 1_000,
+  })
   const fill = (keys: string, length: number) => Promise.all([...keys].map((key) => rows.put(key, 'x'.repeat(length))))
   const mergeBesideSplit = async (): Promise<void> => {
     await fill('abcd', 600)
@@ -277,7 +282,7 @@ test('a split that ends during a merge leaves the merge its source', async (t) =
 })
 
 slowTest('watch gives all changes of a key in order while shards split', async (t) => {
-  const options = { partition: byRange(), maxShardBytes: 2_000 }
+  const options = { partition: new ByRange(), maxShardBytes: 2_000 }
   const { world, on, during } = await simulated<number>(['n1'], () => options, false)
   const rows = on('n1')
   const keys = Array.from({ length: 40 }, (_, i) => `key ${i}`.padEnd(100, '.'))
@@ -306,7 +311,7 @@ slowTest('watch gives all changes of a key in order while shards split', async (
 slowTest(
   'a watcher that was out of reach during a merge gets the last changes of the merged shard [release]',
   async (t) => {
-    const options = { partition: byRange(), maxShardBytes: 1_000 }
+    const options = { partition: new ByRange(), maxShardBytes: 1_000 }
     const names = ['n1', 'n2', 'n3', 'far']
     const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
     const { world, on, during } = await simulated<string>(names, optionsOf, true, { stableAfterMs: 60_000 })
@@ -368,8 +373,8 @@ slowTest(
 
 test('a node with other options is rejected with an error that names both, and the keyspace goes on', async (t) => {
   const others: Record<string, KeyspaceOptions> = {
-    'by-range': { partition: byRange() },
-    leases: { replicate: consensus({ reads: 'lease' }) },
+    'by-range': { partition: new ByRange() },
+    leases: { replicate: new Majority({ reads: 'lease' }) },
   }
   const { on, during, add } = await simulated<number>(['a', 'b'], (name) => others[name] ?? {}, false)
   await during(on('a').put('k', 1, ASK))
@@ -503,7 +508,7 @@ slowTest('nodes with disks can be drained, and stop in order, while another one 
   await t.notThrowsAsync(during(Promise.all(writes)))
 })
 
-for (const replicate of [consensus(), primaryBackup()])
+for (const replicate of [new Majority(), new PrimaryBackup()])
   slowTest(
     `shards with ${replicate.name} go on when a node stops in order soon after another one was killed [release]`,
     async (t) => {
@@ -554,12 +559,12 @@ const NAMES = ['n1', 'n2', 'n3']
 
 /** All strategies, with three copies. */
 const ALL: readonly Replication[] = [
-  consensus(),
-  primaryBackup(),
-  synchronous({ copies: 3 }),
-  asynchronous({ copies: 3 }),
-  multiWriter(),
-  voting({ validate: () => true }),
+  new Majority(),
+  new PrimaryBackup(),
+  new Synchronous({ copies: 3 }),
+  new Asynchronous({ copies: 3 }),
+  new MultiWriter(),
+  new Voting({ validate: () => true }),
 ]
 
 test.serial(
@@ -585,7 +590,7 @@ test.serial(
     )
     while (system.findAll(group).length < 2) await new Promise((resolve) => setImmediate(resolve))
 
-    t.true(await synchronous().settle(system, 'shard', ['b']))
+    t.true(await new Synchronous().settle(system, 'shard', ['b']))
   },
 )
 
@@ -682,11 +687,11 @@ async function twoLost(replicate: Replication): Promise<string | undefined> {
 }
 
 slowTest('synchronous copies keep a write when all but one are lost at once', async (t) => {
-  t.is(await twoLost(synchronous({ copies: 3 })), 'written')
+  t.is(await twoLost(new Synchronous({ copies: 3 })), 'written')
 })
 
 slowTest('copies with consensus give no answer when all but one are lost at once', async (t) => {
-  t.is(await twoLost(consensus()), undefined)
+  t.is(await twoLost(new Majority()), undefined)
 })
 
 /**
@@ -717,14 +722,14 @@ async function isKept(replicate: Replication): Promise<boolean | null> {
 }
 
 slowTest('a node with primary-backup acknowledges no write while it is cut off', async (t) => {
-  t.is(await isKept(primaryBackup()), null)
+  t.is(await isKept(new PrimaryBackup()), null)
 })
 
 slowTest(
   'a node that is cut off acknowledges writes if copies are asynchronous or all take writes, and they are lost with it',
   async (t) => {
-    t.false(await isKept(asynchronous({ copies: 3 })))
-    t.false(await isKept(multiWriter()))
+    t.false(await isKept(new Asynchronous({ copies: 3 })))
+    t.false(await isKept(new MultiWriter()))
   },
 )
 
@@ -756,11 +761,11 @@ async function readAlone(replicate: Replication): Promise<readonly (readonly (nu
 }
 
 slowTest('primary-backup gives no old answer with reads from the primary', async (t) => {
-  t.deepEqual(await readAlone(primaryBackup()), Array(3).fill([null, null]))
+  t.deepEqual(await readAlone(new PrimaryBackup()), Array(3).fill([null, null]))
 })
 
 slowTest('primary-backup gives old answers for less than 5 s with reads from any copy', async (t) => {
-  t.deepEqual(await readAlone(primaryBackup({ reads: 'any' })), [
+  t.deepEqual(await readAlone(new PrimaryBackup({ reads: 'any' })), [
     [0, null],
     [1, null],
     [2, null],
@@ -772,7 +777,7 @@ async function parted<V>(merge: MergeRule | ((a: V, b: V) => V) | undefined, fir
   const conflicts: MergeConflict[] = []
   const onConflict = (conflict: MergeConflict): void => void conflicts.push(conflict)
   const { world, on, during } = await simulated<V>(NAMES, () => ({
-    replicate: multiWriter<V>({ ...(merge && { merge }), onConflict }),
+    replicate: new MultiWriter<V>({ ...(merge && { merge }), onConflict }),
   }))
   await during(on('n1').put('k', first, ASK))
   await world.advance(5_000)
@@ -806,7 +811,7 @@ slowTest(
   'a copy that was replaced while its node was away gives its writes to the others when the node returns',
   async (t) => {
     const names = [...NAMES, 'n4']
-    const cluster = await simulated<string>(names, () => ({ replicate: multiWriter(), replaceAfterMs: 1_000 }))
+    const cluster = await simulated<string>(names, () => ({ replicate: new MultiWriter(), replaceAfterMs: 1_000 }))
     const { world, on, during } = cluster
     await during(on('n1').put('k', 'first', ASK))
     await world.advance(2_000)
@@ -850,7 +855,7 @@ slowTest('a function of the application joins two values', async (t) => {
 slowTest('a write counts when enough copies agree, whose validators know the present value', async (t) => {
   const { on, during, world } = await simulated<number>(NAMES, (name) => ({
     // The first node is against all changes, and all are against a decrease.
-    replicate: voting<number>({ validate: ({ value = 0, present = 0 }) => name !== 'n1' && value >= present }),
+    replicate: new Voting<number>({ validate: ({ value = 0, present = 0 }) => name !== 'n1' && value >= present }),
   }))
   await during(on('n2').put('k', 2, ASK))
   await during(on('n3').put('k', 3, ASK))

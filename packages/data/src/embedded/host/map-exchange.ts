@@ -49,18 +49,10 @@ export class MapExchange {
   introduce(known: MapVersion | null): Introduction {
     const { latest } = this.#node.map
     const isKnown = latest === null || (known?.id === latest.id && known.epoch >= latest.epoch)
-    const { report, options } = this.#node
+    const { report } = this.#node
     const { facts } = report
-    const map = isKnown ? null : latest
-    if (!options.isKept) return { ...facts, map }
-    const { holdsCopies, isArriving, spared } = report.hosts[0]!
-    return {
-      ...facts,
-      standsBy: facts.holdsCopies,
-      holdsCopies: holdsCopies && latest !== null && spared !== 'shards',
-      isArriving,
-      map,
-    }
+    const isArriving = facts.isKept ? report.hosts[0]!.isArriving : facts.isArriving
+    return { ...facts, isArriving, map: isKnown ? null : latest }
   }
 
   /** @returns whether the host may have news for the controller */

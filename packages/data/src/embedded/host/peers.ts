@@ -164,9 +164,7 @@ export class Peers {
 
   meet({ map, ...host }: Met): void {
     if (isOutdatedHost(host) || this.#refs.every(({ id }) => id !== host.ref.id)) return
-    // A node of 0.4.0 shows only by the name of its actor that it keeps the keyspace.
-    const isKept = host.ref.path.includes(`/${KEPT_PREFIX}-`)
-    this.#known.set(host.ref.id, isKept ? { ...host, isKept, holdsCopies: host.standsBy ?? host.holdsCopies } : host)
+    this.#known.set(host.ref.id, { ...host, holdsCopies: host.standsBy ?? host.holdsCopies })
   }
 
   /** Whether the facts of a host may change without a `$wake`: it has yet to report that it is current. */
@@ -182,8 +180,5 @@ export class Peers {
     for (const ref of this.#refs) ref.tell('$map', map)
   }
 }
-
-/** The start of the names of the actors of a keyspace that the program does not open. */
-export const KEPT_PREFIX = 'troupe-kept'
 
 const ANSWER_MS = 1_000

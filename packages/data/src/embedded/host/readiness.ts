@@ -104,7 +104,7 @@ export class Readiness {
   /** A known node may lack the files of a type, and so may one that has never opened any. Neither must block a cold start. */
   #awaitsQuorum({ isKept }: HostView): boolean {
     if (this.#system.extension(nodeWitness).hadData) return false
-    return isKept !== true || this.#upMs === null || this.#system.clock.now() - this.#upMs < OPEN_MS
+    return !isKept || this.#upMs === null || this.#system.clock.now() - this.#upMs < OPEN_MS
   }
 
   /** Whether a group waits for a replica on this node: a restarted or demoted one, or a new one that it needs to be complete. */

@@ -130,7 +130,7 @@ export class HostReport {
     for (const host of known.toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))) {
       const live = {
         ...host,
-        problem: host.problem ?? host.controllerProblem ?? null,
+        problem: host.problem ?? host.controllerProblem,
         isDisconnected: isDisconnected(host),
       }
       if (!present.has(host.node)) present.set(host.node, live)

@@ -210,7 +210,6 @@ class Survivors {
   /** Includes the nodes that are stopping. */
   readonly #online: readonly string[]
   readonly #successors: ReadonlyMap<string, string>
-  readonly #keepsDemotions: boolean
   /** See `Replication`. */
   readonly #canDemote: boolean
 
@@ -227,7 +226,6 @@ class Survivors {
     this.running = idsOf(peers.filter(runs))
     this.#online = idsOf(connected.filter(({ isReachable }) => isReachable))
     this.#successors = successorsOf(map, connected)
-    this.#keepsDemotions = connected.every(({ keepsDemotions }) => keepsDemotions === true)
     this.#canDemote = canDemote
   }
 
@@ -238,7 +236,7 @@ class Survivors {
   /** Whether a group can leave its votes to fewer replicas until the others are back. */
   canYield(group: Group): boolean {
     const hasQuorum = !hasTooFew(group, undefined, (node) => this.#online.includes(node))
-    return hasQuorum && this.#keepsDemotions && (this.#canDemote || group.number === 0)
+    return hasQuorum && (this.#canDemote || group.number === 0)
   }
 
   /** Whether a group would lose its quorum without this node, and a further replica on an heir would help. */

@@ -1,8 +1,10 @@
 // [slow]
+
+import { Synchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { type Keyspace, keyspace, store, synchronous } from '../../index.ts'
+import { type Keyspace, keyspace, store } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const SMALL: Program = { minMembers: 1 }
@@ -22,7 +24,7 @@ const missingOn = async (cluster: StoreCluster, node: string): Promise<number> =
 
 for (const [what, rows] of [
   ['consensus', {}],
-  ['synchronous', { replicate: synchronous() }],
+  ['synchronous', { replicate: new Synchronous() }],
 ] as const)
   test(`each of two nodes takes writes while the other one restarts, with ${what}`, async (t) => {
     const program = { ...SMALL, keyspaces: { rows } }

@@ -132,7 +132,7 @@ export class Upkeep {
     // A node without any type gives its replicas up by itself.
     if (!options.isKept || map.latest === null || !system.extension(nodeWitness).hasOpened) return false
     const holders = nodesOf(map.latest)
-    const opens = ({ node, isKept }: HostView): boolean => holders.has(node) && isKept !== true
+    const opens = ({ node, isKept }: HostView): boolean => holders.has(node) && !isKept
     return holders.size === 2 && holders.has(identity.node) && report.hosts.some(opens)
   }
 
@@ -259,7 +259,7 @@ export class Upkeep {
   /** A stand-in runs no entities, so it gets no leadership while it stands in for a node that stays. */
   #heirsAmong(staying: readonly string[]): readonly string[] {
     const { hosts } = this.#node.report
-    const own = staying.filter((node) => hosts.some((host) => host.node === node && host.isKept !== true))
+    const own = staying.filter((node) => hosts.some((host) => host.node === node && !host.isKept))
     const hasAll = ({ copies }: Group): boolean =>
       copies.some((replica) => isVoter(replica) && own.includes(replica.node))
     return this.#node.map.latest?.shards.every(hasAll) === true ? own : staying

@@ -1,17 +1,9 @@
 // [slow] [release]
+
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import {
-  asynchronous,
-  consensus,
-  KeyspaceFolderError,
-  multiWriter,
-  primaryBackup,
-  type Replication,
-  RevisionConflictError,
-  synchronous,
-  voting,
-} from '../../index.ts'
+import { KeyspaceFolderError, MultiWriter, type Replication, RevisionConflictError, Voting } from '../../index.ts'
 import { LyingRows } from '../../testing/lying-rows.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { SimulatedRows } from '../../testing/simulated-rows.ts'
@@ -21,7 +13,7 @@ const VALUE = 'x'.repeat(2_000) as never
 const ROWS = 70
 
 /** Nodes whose rows are in files, with a budget that about twenty rows fill. */
-async function inFiles(names: string, replicate: Replication = consensus()) {
+async function inFiles(names: string, replicate: Replication = new Majority()) {
   const drives = Object.fromEntries([...names].map((name) => [name, new SimulatedRows()]))
   const program: Program = {
     minMembers: Math.min(2, names.length),
@@ -39,12 +31,12 @@ async function inFiles(names: string, replicate: Replication = consensus()) {
 }
 
 const STRATEGIES = {
-  consensus: consensus(),
-  voting: voting({ validate: () => true }),
-  primaryBackup: primaryBackup(),
-  synchronous: synchronous({ copies: 3 }),
-  asynchronous: asynchronous({ copies: 3 }),
-  multiWriter: multiWriter(),
+  consensus: new Majority(),
+  voting: new Voting({ validate: () => true }),
+  primaryBackup: new PrimaryBackup(),
+  synchronous: new Synchronous({ copies: 3 }),
+  asynchronous: new Asynchronous({ copies: 3 }),
+  multiWriter: new MultiWriter(),
 }
 
 // CI runs the first ones, and `npm run test:slow` all.
@@ -64,7 +56,7 @@ for (const [name, replicate] of Object.entries(STRATEGIES).slice(0, times(2, 6))
       await cluster.settle()
       corrupt('k12')
       const created = cluster.during(rows.put('k12', 0, { ...ASK, revision: 0 }))
-      // A client of `multiWriter` repeats no write, so it may get the failure of its replica instead.
+      // A client of `MultiWriter` repeats no write, so it may get the failure of its replica instead.
       await t.throwsAsync(created, name === 'multiWriter' ? undefined : { instanceOf: RevisionConflictError })
       await cluster.settle()
       t.is((await cluster.during(rows.get('k12', ASK)))?.value, VALUE)
@@ -177,9 +169,9 @@ for (const [what, ...patterns] of [
   )
 
 for (const [names, replicate] of [
-  ['a', consensus()],
-  ['ab', consensus()],
-  ['abc', multiWriter()],
+  ['a', new Majority()],
+  ['ab', new Majority()],
+  ['abc', new MultiWriter()],
 ] as const)
   slowTest(
     `a node of ${names.length} with ${replicate.name} keeps a corrupt log, which may have the only copy of a write`,
@@ -237,7 +229,7 @@ for (const name of (['consensus', 'voting', 'primaryBackup'] as const).slice(0, 
   })
 
 test('two replicas with different results and no majority are a problem of the leader', async (t) => {
-  const { cluster, tables } = await withLyingRows('ab', consensus())
+  const { cluster, tables } = await withLyingRows('ab', new Majority())
   tables.b!.next = 'changes'
   await cluster.during(cluster.on('a').put('k0', 7, ASK))
   await cluster.world.advance(40_000)

@@ -1,6 +1,8 @@
 // [slow]
+
+import { Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
-import { consensus, multiWriter, primaryBackup, synchronous } from '../../index.ts'
+import { MultiWriter } from '../../index.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
@@ -33,7 +35,7 @@ for (const [what, change] of Object.entries(RECORDS))
     await t.throwsAsync(cluster.count('a'), { code: 'KEYSPACE_FOLDER', message: /corrupt.*troupe recover FOLDER/ })
   })
 
-for (const replicate of [consensus(), primaryBackup(), synchronous({ copies: 3 })])
+for (const replicate of [new Majority(), new PrimaryBackup(), new Synchronous({ copies: 3 })])
   slowTest(`with ${replicate.name}, a zeroed last write beside a lagging node is not lost`, async (t) => {
     const program = { keyspaces: { rows: { replicate } } }
     const cluster = await StoreCluster.start('abc', program)
@@ -51,7 +53,7 @@ for (const replicate of [consensus(), primaryBackup(), synchronous({ copies: 3 }
   })
 
 slowTest('with multiWriter, a replica gets its dropped write back, and its next writes reach the others', async (t) => {
-  const program = { keyspaces: { rows: { replicate: multiWriter() } } }
+  const program = { keyspaces: { rows: { replicate: new MultiWriter() } } }
   const cluster = await StoreCluster.start('ab', program)
   const read = async (node) => (await cluster.during(cluster.on(node).get('key', ASK)))?.value
   await cluster.world.advance(5_000)

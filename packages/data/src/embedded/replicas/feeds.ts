@@ -118,7 +118,7 @@ export class Feeds {
         const isNew = 'tooOld' in changes || changes.changes.length > 0 || changes.next > waiter.request.after
         if (isNew) return waiter.reply.resolve(changes)
         if (this.#changed.get(shard) !== before) return this.#read(shard, waiter)
-        this.#waiting.set(shard, [...(this.#waiting.get(shard) ?? []), waiter])
+        this.#waiting.getOrInsert(shard, []).push(waiter)
       },
       (error) => waiter.reply.reject(relayed(error)),
     )

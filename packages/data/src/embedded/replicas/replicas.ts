@@ -264,12 +264,10 @@ export class Replicas {
   #start(map: ShardMap, { number, founders }: Group, { id }: Replica): void {
     const file = fileOf(map, number, id)
     if (number !== 0) this.#options.revisions.started(number)
-    let joined!: () => void
+    const { promise: hasJoined, resolve: joined } = Promise.withResolvers<void>()
     const common = {
       ...this.#common(map, number, id),
-      joined: new Promise<void>((resolve) => {
-        joined = resolve
-      }),
+      joined: hasJoined,
       founders: founders.includes(id) ? founders : [],
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)

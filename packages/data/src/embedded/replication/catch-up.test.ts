@@ -1,7 +1,9 @@
 // [slow]
+
+import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { asynchronous, consensus, counters, multiWriter, primaryBackup, synchronous, voting } from '../../index.ts'
+import { counters, MultiWriter, Voting } from '../../index.ts'
 import { localData } from '../../local/local-data.ts'
 import { ASK } from '../../testing/simulated.ts'
 import { SimulatedRows } from '../../testing/simulated-rows.ts'
@@ -9,12 +11,12 @@ import { StoreCluster } from '../../testing/store-cluster.ts'
 import { CatchUp } from './catch-up.ts'
 
 const STRATEGIES = {
-  consensus: () => consensus(),
-  multiWriter: () => multiWriter(),
-  primaryBackup: () => primaryBackup(),
-  synchronous: () => synchronous({ copies: 3 }),
-  asynchronous: () => asynchronous({ copies: 3 }),
-  voting: () => voting({ validate: () => true }),
+  consensus: () => new Majority(),
+  multiWriter: () => new MultiWriter(),
+  primaryBackup: () => new PrimaryBackup(),
+  synchronous: () => new Synchronous({ copies: 3 }),
+  asynchronous: () => new Asynchronous({ copies: 3 }),
+  voting: () => new Voting({ validate: () => true }),
 }
 const ROWS = 20
 const FAST = { minLatencyMs: 1, meanLatencyMs: 1.2 }
@@ -43,7 +45,7 @@ function slowed(cluster, disk) {
   return replacing(disk, 'open', (...given) => disk.open(...given).then(slowFile))
 }
 
-/** The number of rows in the replica on a node. Each has taken one revision, which `multiWriter` multiplies. */
+/** The number of rows in the replica on a node. Each has taken one revision, which `MultiWriter` multiplies. */
 async function rowsOn(cluster, node) {
   const { host } = cluster.system(node).extension(localData).keyspaces.get('rows')
   const [[, revision] = [0, 0]] = (await cluster.during(host.ask('$introduce', null))).revisions
@@ -128,7 +130,7 @@ test('a joining replica does not lower the risk', async (t) => {
 })
 
 test('a node with one of two replicas is not ready while it rebuilds that replica', async (t) => {
-  const program = programOf(synchronous(), true)
+  const program = programOf(new Synchronous(), true)
   const cluster = await StoreCluster.start('abc', program)
   await fill(cluster, 'a')
   const [kept, emptied] = (await statusOn(cluster, 'a')).nodes
@@ -144,7 +146,7 @@ test('a node with one of two replicas is not ready while it rebuilds that replic
 })
 
 test('multiWriter reads from a complete replica while the local one is joining', async (t) => {
-  const program = programOf(multiWriter(), true)
+  const program = programOf(new MultiWriter(), true)
   const cluster = await StoreCluster.start('abc', program)
   await fill(cluster, 'a')
   await cluster.during(cluster.on('a').put('last', 1))
@@ -157,7 +159,7 @@ test('multiWriter reads from a complete replica while the local one is joining',
 
 for (const alone of 'abc')
   test(`multiWriter in memory keeps the writes of node ${alone} through a partition that removes it`, async (t) => {
-    const cluster = await StoreCluster.start('abc', programOf(multiWriter({ merge: counters() }), false))
+    const cluster = await StoreCluster.start('abc', programOf(new MultiWriter({ merge: counters() }), false))
     cluster.world.network.partition([[alone], [...'abc'].filter((node) => node !== alone)])
     for (let i = 0; i < 10; i++) {
       await cluster.during(cluster.on(alone).update('visits', (count = 0) => count + 1))

@@ -25,7 +25,7 @@ type AnyMember = RaftGroup<unknown, unknown, unknown, unknown>
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function consensus(options: ConsensusOptions = {}): Replication {
-  checkOptions('consensus', options, { copies: is.integer(1, 9), reads: is.oneOf('index', 'lease') })
+  checkOptions('Majority', options, { copies: is.integer(1, 9), reads: is.oneOf('index', 'lease') })
   return new Consensus(options.copies, options.reads)
 }
 

@@ -29,9 +29,9 @@ export interface PrimaryBackupOptions {
  */
 export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
   const check = { copies: is.integer(1, 9), acks: is.integer(1), reads: is.oneOf('primary', 'any') }
-  checkOptions('primaryBackup', options, check)
+  checkOptions('PrimaryBackup', options, check)
   const { copies = 3, acks = 1, reads = 'primary' } = options
-  if (acks >= copies) throw new InvalidOptionError('primaryBackup', 'acks', `less than "copies" (${copies})`, acks)
+  if (acks >= copies) throw new InvalidOptionError('PrimaryBackup', 'acks', `less than "copies" (${copies})`, acks)
   const others = acks === 1 ? 'one other replica' : `${acks} other replicas`
   return new ArbitratedReplication('primary-backup', copies, acks, reads === 'any' ? 'staleRead' : 'read', {
     acknowledged: `The primary and ${others} have stored the write. If there are fewer nodes than that, all replicas have stored it.`,
@@ -48,7 +48,7 @@ export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function synchronous(options: { readonly copies?: number } = {}): Replication {
-  checkOptions('synchronous', options, { copies: is.integer(1, 9) })
+  checkOptions('Synchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('synchronous', options.copies ?? 2, 'all', 'followerRead', {
     acknowledged:
       'Every replica has stored the write, except those that were removed from the view because they did not answer.',
@@ -64,7 +64,7 @@ export function synchronous(options: { readonly copies?: number } = {}): Replica
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function asynchronous(options: { readonly copies?: number } = {}): Replication {
-  checkOptions('asynchronous', options, { copies: is.integer(1, 9) })
+  checkOptions('Asynchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('asynchronous', options.copies ?? 2, 0, 'staleRead', {
     acknowledged: 'The primary has stored the write, and sends it to the other replicas asynchronously.',
     reads: ANY,

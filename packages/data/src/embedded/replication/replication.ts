@@ -11,7 +11,7 @@ export interface CopyOptions<O, R, Q, A> {
   readonly group: string
   /** The name of the replica, which is never reused within the group. */
   readonly id: string
-  /** The initial members of the group. With `consensus` the first one is the initial leader. */
+  /** The initial members of the group. With `Majority` the first one is the initial leader. */
   readonly founders: readonly string[]
   readonly machine: () => RaftMachine<O, R, Q, A>
   /** Null to keep the state in memory. */

@@ -15,7 +15,7 @@ import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
 import { whyNotReady } from '../../shards/views.ts'
 import { sleep } from '../../time/sleep.ts'
-import { type Engine, type Heartbeat, LARGE_VALUES, type Move, RELAYS } from '../engine.ts'
+import { type Engine, type Heartbeat, type Move, RELAYS } from '../engine.ts'
 import type { EngineSpace, SpaceOptions } from './engine-space.ts'
 import { EntitySpace, type EntitySpaceOptions } from './entity-space.ts'
 import { GroupCommit } from './group-commit.ts'
@@ -255,7 +255,7 @@ export class EngineNode {
       .map(({ id }) => id)
       .filter((id) => !withheld.includes(id))
     if (offers.length > 0)
-      offers.push(LARGE_VALUES, ...(engine.outboxPollMs === undefined ? [] : [RELAYS]), ...this.#rebalancer.offers)
+      offers.push(...(engine.outboxPollMs === undefined ? [] : [RELAYS]), ...this.#rebalancer.offers)
     return {
       uid,
       name,

@@ -40,76 +40,46 @@ const PARAMETERS = {
 
 type Arguments = { readonly [Name in keyof typeof PARAMETERS]?: string | number | boolean | undefined }
 
-let hasWarned = false
-
 export class PostgresCallWriter implements CallWriter {
   readonly #client: SqlTransaction
   readonly #schema: string
-  readonly #requireTransaction: boolean | undefined
-  #wasInTransaction: boolean
+  readonly #requireTransaction: boolean
 
   /** @param schema a quoted identifier */
-  constructor(client: SqlTransaction, schema: string, requireTransaction: boolean | undefined) {
+  constructor(client: SqlTransaction, schema: string, requireTransaction: boolean) {
     this.#client = client
     this.#schema = schema
     this.#requireTransaction = requireTransaction
-    this.#wasInTransaction = this.#pgStatus() === 'open'
   }
 
   async addJob(queue: string, payload: Uint8Array, { at, ...options }: OutboxJobOptions): Promise<string> {
     const atMs = at === undefined ? undefined : Number(at)
-    return String(await this.#call('troupe_add_job', { queue, ...options, atMs, encoded: base64Of(payload) }))
+    return String(await this.#call('troupe_add_job', { queue, ...options, atMs, encoded: payload.toBase64() }))
   }
 
   async startRun(workflow: string, id: string, input: Uint8Array): Promise<void> {
-    await this.#call('troupe_start_run', { workflow, id, encoded: base64Of(input) })
+    await this.#call('troupe_start_run', { workflow, id, encoded: input.toBase64() })
   }
 
   async tell(type: string, key: string, message: string, payload: Uint8Array): Promise<void> {
-    await this.#call('troupe_tell', { type, key, message, encoded: base64Of(payload) })
+    await this.#call('troupe_tell', { type, key, message, encoded: payload.toBase64() })
   }
 
   async #call(name: string, values: Arguments): Promise<unknown> {
     const select = (condition = ''): Promise<unknown> =>
       this.#select(statementOf(`${this.#schema}.${name}`, values, condition))
-    // `pg` knows the status. So its call is one statement, and keeps its place among statements that nobody awaits.
-    const status = this.#requireTransaction === true ? 'unknown' : this.#pgStatus()
-    if (status === 'open' || (status === 'idle' && !this.#needsTransaction())) {
-      const result = await select()
-      if (this.#pgStatus() === 'open') this.#wasInTransaction = true
-      else if (this.#requireTransaction === undefined) warnOfCommit()
-      return result
-    }
-
     const marked = await send(this.#client, MARK)
     if (typeof valueIn(marked) !== 'string') {
       const what = `${methodOf(this.#client)}() of the client has returned no rows, so nothing was added`
       throw new EngineError('query', `outbox: ${what}; pass a transaction, or a wrapper that returns its rows`)
     }
     const result = await select(IF_MARKED)
-    if (result !== undefined) {
-      this.#wasInTransaction = true
-      return result
-    }
+    if (result !== undefined) return result
+    if (this.#requireTransaction) throw outsideTransaction()
 
     // The transaction may have ended between the two statements. Then the mark was `later`, but a new one is `first`.
     if (valueIn(marked) === 'later' && valueIn(await send(this.#client, MARK)) === 'first') throw outsideTransaction()
-    // Version 0.1.0 has accepted clients like that of `pg` outside a transaction, and no others.
-    const isLikePg = methodOf(this.#client) === 'query' && !Array.isArray(marked)
-    if (this.#needsTransaction() || (!isLikePg && this.#requireTransaction === undefined)) throw outsideTransaction()
-    if (this.#requireTransaction === undefined) warnOfCommit()
     return select()
-  }
-
-  #needsTransaction(): boolean {
-    return this.#requireTransaction ?? this.#wasInTransaction
-  }
-
-  #pgStatus(): 'open' | 'idle' | 'unknown' {
-    const client = this.#client as { readonly getTransactionStatus?: unknown }
-    const status = typeof client.getTransactionStatus === 'function' ? client.getTransactionStatus() : null
-    if (status === 'I') return 'idle'
-    return status === 'T' || status === 'E' ? 'open' : 'unknown'
   }
 
   async #select(statement: Statement): Promise<unknown> {
@@ -139,19 +109,8 @@ function statementOf(name: string, given: Arguments, condition: string): Stateme
   return { parts: [...parts, `${sql})::text AS result${condition}`], values }
 }
 
-function base64Of(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')
-}
-
 function outsideTransaction(): EngineError {
   const what = 'the client is a pool, or its transaction has ended or not begun, so nothing was added'
-  return new EngineError('query', `outbox: ${what}; pass the transaction itself, and await each call inside it`)
-}
-
-function warnOfCommit(): void {
-  if (hasWarned) return
-  hasWarned = true
-  const what = 'the client is a pool, or its transaction has ended or not begun, so the call commits by itself'
-  const wayOut = 'pass the transaction itself, or { requireTransaction: false } if that is intended'
-  process.emitWarning(`outbox: ${what}; ${wayOut}`, { code: 'TROUPE_NO_TRANSACTION' })
+  const wayOut = 'pass the transaction itself, and await each call inside it, or pass { requireTransaction: false }'
+  return new EngineError('query', `outbox: ${what}; ${wayOut}`)
 }

@@ -515,5 +515,5 @@ export class PostgresDatabase implements Database {
 type CallRow = Omit<Call, 'payload'> & Readonly<Record<'json' | 'encoded', string | null>>
 
 function callOf({ json, encoded, ...call }: CallRow): Call {
-  return { ...call, payload: encoded === null ? json : new Uint8Array(Buffer.from(encoded, 'base64')) }
+  return { ...call, payload: encoded === null ? json : Uint8Array.fromBase64(encoded) }
 }

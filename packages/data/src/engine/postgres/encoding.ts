@@ -126,5 +126,5 @@ export function keyOf(base64: string): string {
 
 /** The value is copied, because a small `Buffer` would keep its whole slab in memory. */
 export function rowOf([base64, revision, expiresAtMs]: Row): StoredRow {
-  return storedRow(new Uint8Array(Buffer.from(base64, 'base64')), revision, expiresAtMs ?? undefined)
+  return storedRow(Uint8Array.fromBase64(base64), revision, expiresAtMs ?? undefined)
 }

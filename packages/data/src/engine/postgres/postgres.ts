@@ -97,10 +97,7 @@ function countHosts({ options = {} }: PostgresPool): number {
 }
 
 export interface OutboxOptions extends Pick<PostgresOptions, 'schema'> {
-  /**
-   * Whether a call outside a transaction is rejected, or commits by itself. By default it is rejected, except on a client like that of
-   * `pg` that this outbox has never seen in a transaction. That call commits, with a warning.
-   */
+  /** Whether a call outside a transaction is rejected. With false, it commits by itself. Default true. */
   readonly requireTransaction?: boolean
 }
 
@@ -130,7 +127,7 @@ export function outbox(client: SqlTransaction, options: OutboxOptions = {}): Out
   }
   checkOptions('outbox', options, { schema: is.string, requireTransaction: is.boolean })
   const schema = quotedSchema('outbox', options.schema ?? 'troupe')
-  return new Outbox(new PostgresCallWriter(client, schema, options.requireTransaction))
+  return new Outbox(new PostgresCallWriter(client, schema, options.requireTransaction ?? true))
 }
 
 /**

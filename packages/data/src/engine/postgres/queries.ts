@@ -282,10 +282,7 @@ export class Queries {
     let connecting = this.#pool.connect()
     this.#open = Math.max(this.#open, ++this.#active)
     let client: PostgresClient | null = null
-    let fail: (error: Error) => void
-    const failed = new Promise<never>((_, reject) => {
-      fail = reject
-    })
+    const { promise: failed, reject: fail } = Promise.withResolvers<never>()
     const timer = afterSilence(this.#system, timeoutMs, () => {
       if (client !== null) return fail(this.#noAnswer(timeoutMs))
       this.#abandon(connecting)

@@ -3,7 +3,7 @@ import type { Origin } from '@troupe/core/hooks/internal'
 import { markReplied } from '@troupe/core/internal'
 import { identityOf } from '../format/callers.ts'
 import { type Cursor, packShown } from '../format/following.ts'
-import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
+import { fail, failureOf, type Outcome } from '../format/outcome.ts'
 import { digestOf } from '../format/values.ts'
 import type { Activation } from './activation.ts'
 import { Inbound } from './inbound.ts'
@@ -181,9 +181,7 @@ export class Followers {
     if (query.suspicion > 0 || this.#suspicions.size > 0) this.#suspect(query)
     const { codec } = this.#entity.type
     const { version, generation, isPersonal } = query
-    // Answers without an encoding cannot be compared, so each version of the entity counts as a change.
-    const unencoded = outcome instanceof UnencodedAnswer ? `0.${version}` : null
-    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : unencoded
+    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : null
     const identity = isPersonal ? identityOf(query.followers[0]!.caller, codec) : null
     for (const follower of query.followers) {
       const own = identity === null ? null : identityOf(follower.caller, codec)
@@ -197,12 +195,11 @@ export class Followers {
     const { origin, cursor: seen } = follower
     const isSameAnswer = cursor.digest !== null && cursor.digest === seen?.digest
     const isSameContext = cursor.generation === seen?.generation && cursor.isPersonal === seen.isPersonal
-    const settle = (answer: unknown): void => origin.settle(packShown({ cursor, answer }))
     follower.cursor = cursor
     if (isSameAnswer && isSameContext) this.add(follower)
     else if (outcome === null) origin.settle(null)
-    else if (outcome instanceof Uint8Array) settle(this.#entity.type.codec.decode(outcome))
-    else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) settle(outcome.value)
+    else if (outcome instanceof Uint8Array)
+      origin.settle(packShown({ cursor, answer: this.#entity.type.codec.decode(outcome) }))
     else fail(origin, outcome)
   }
 

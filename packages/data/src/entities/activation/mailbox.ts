@@ -138,8 +138,7 @@ export class Mailbox {
   /** Puts a message back before all others of its sender, until `resume`. */
   block(message: Inbound): void {
     this.#blocked ??= new Map()
-    const queue = this.#blocked.get(message.sender) ?? new Queue()
-    this.#blocked.set(message.sender, queue)
+    const queue = this.#blocked.getOrInsertComputed(message.sender, () => new Queue())
     // That sender's unstashed messages go between this message and the others.
     const later: Inbound[] = []
     this.#front?.remove((other) => {

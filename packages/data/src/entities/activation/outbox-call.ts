@@ -7,7 +7,7 @@
 import { isRetryable, textsOf } from '@troupe/core/internal'
 import type { Change, Settlement } from '../../rows/operations.ts'
 import { scopedId } from '../format/callers.ts'
-import { type Failure, NO_ANSWER, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
+import { type Failure, NO_ANSWER, type Outcome } from '../format/outcome.ts'
 import type { EntityRequest } from '../format/region-protocol.ts'
 import { type CallId, decodeCallId, encodeCallId, RequestId } from '../format/request-ids.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
@@ -30,8 +30,7 @@ export function callOf({ mode, caller }: EntityRequest): CallId | null {
 }
 
 export function arriveCall(activation: Activation, request: EntityRequest, id: CallId, address: ReturnAddress): void {
-  const calls = unanswered.get(activation) ?? new Map<string, ReturnAddress[]>()
-  unanswered.set(activation, calls)
+  const calls = unanswered.getOrInsertComputed(activation, () => new Map<string, ReturnAddress[]>())
   const addresses = calls.get(id.token)
   if (addresses !== undefined) return void addresses.push(address)
   const call = new OutboxCall(activation, request, id)
@@ -116,7 +115,7 @@ class OutboxCall extends Delivery {
 
 function isFailure(result: Result | null): result is Failure {
   const isObject = typeof result === 'object' && result !== null
-  return isObject && !(result instanceof Uint8Array || result instanceof UnencodedAnswer)
+  return isObject && !(result instanceof Uint8Array)
 }
 
 /** Whether the call was handled, but its answer could not be stored. Versions before 0.1.0 have stored such outcomes. */

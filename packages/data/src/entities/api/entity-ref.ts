@@ -9,7 +9,7 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import { ClusterRef, callerIn, handOn, type Origin, type PendingAsk, type Watcher } from '@troupe/core/hooks/internal'
-import { type ActorRef, warnLimited } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
@@ -21,6 +21,7 @@ import {
   type StreamName,
   type StreamRow,
   wrongId,
+  wrongOption,
 } from '../live/live.ts'
 import { LocalSubscription } from '../live/subscription.ts'
 import type { Carried } from '../routing/pending.ts'
@@ -86,14 +87,16 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   /**
    * Sends a message and waits for the answer. The message is resent if the entity moves, and is handled once.
    *
-   * @returns rejects with {@link AskError}
+   * @returns rejects with {@link AskError}, or with `UnknownOptionError`
    */
   ask<K extends MessageName<P>>(
     name: K,
     ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
   ): Promise<Reply<P, K>> {
-    const copy = copyOf(payload)
     const all = options as EntityAskOptions | undefined
+    const wrong = wrongOption(all)
+    if (wrong !== null) return Promise.reject(wrong)
+    const copy = copyOf(payload)
     const answer: Promise<Reply<P, K>> = this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
       this.carry(name, copy, ask.actFor(callerIn(all)), { id: all?.id, onRead: this.#sender?.onRead }),
     )
@@ -113,18 +116,10 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     )
   }
 
-  /** The options of an ask without `id`. Unknown options only log a warning, because released programs may pass them. @internal */
+  /** The options of an ask without `id`. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
     const defaults = this.#defaultOptions
     if (options === undefined) return defaults
-    for (const name in options)
-      if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
-        warnLimited(
-          this.#types.system,
-          `an ask to ${this.path} ignores the option "${name}": use timeoutMs, signal or id`,
-          undefined,
-          name,
-        )
     return { timeoutMs: options.timeoutMs ?? defaults.timeoutMs, signal: options.signal } as AskOptions
   }
 
@@ -186,7 +181,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
         signal.addEventListener('abort', () => subscription.end())
         subscription.continueFrom(position)
       })
-    return new Live(this.#types.system, { source: source as Source<T> })
+    return new Live(this.#types.system, source as Source<T>)
   }
 
   deliver(name: string, payload: unknown, origin: Origin | null): void {

@@ -129,8 +129,7 @@ export interface EntityContext<P> extends Context<P> {
    * evaluated again when it changes. It is not saved: after a move, the followers appear again.
    *
    * Presence costs no turns unless the entity uses `followers` or `onFollow`. Each node with followers sends the entity a message
-   * every 10 s. A page that runs an earlier Troupe release stays listed for up to 12 s after it unsubscribes. Followers on nodes
-   * that run such a release are not listed.
+   * every 10 s.
    *
    * One page can have several followers.
    */

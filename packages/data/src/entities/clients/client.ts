@@ -28,6 +28,7 @@ import {
   type Next,
   type Source,
   wrongId,
+  wrongOption,
 } from '../live/live.ts'
 import { type Refusal, Refusals } from './refusals.ts'
 
@@ -214,7 +215,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
   /** Waits for a server if there is none. With an `id` it is resent after a lost connection. @returns rejects with {@link AskError} */
   ask(name: string, ...[payload, options]: readonly unknown[]): Promise<never> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
-    const wrong = wrongId(id)
+    const wrong = wrongId(id) ?? wrongOption(waiting)
     if (wrong !== null) return Promise.reject(wrong)
     // Copy the payload, because it is not encoded until a server is found.
     const copy = copyOf(payload)
@@ -269,7 +270,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
         },
       })
       const outage = new Outage(system, this.#gates.refusals)
-      const ask = async (gate: Ref<EntityGate>): Promise<PackedShown | null> => {
+      const ask = async (gate: Ref<EntityGate>): Promise<null> => {
         if (system.peers.length > 0) outage.end()
         const inbox = system.spawn<ClientInbox, void>({ id: 'follower', setup })
         const request = packFollow({ key: this.key, name, payload, inbox, number, isStream }, seen)
@@ -279,12 +280,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       }
       while (!signal.aborted) {
         try {
-          const shown = await this.#gates.ask(ask, this.key, name, { timeoutMs: FOLLOW_MS, signal })
-          // A server with long polls answers with the next value. It cannot serve a stream.
-          if (shown !== null && !isStream) {
-            push(shown)
-            continue
-          }
+          await this.#gates.ask(ask, this.key, name, { timeoutMs: FOLLOW_MS, signal })
         } catch (error) {
           if (isFinal(error) || outage.isFinal(error)) {
             // The error must not overtake the rows that have arrived.
@@ -295,7 +291,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
         await sleep(system, RETRY_MS)
       }
     }
-    return new Live(system, { source })
+    return new Live(system, source)
   }
 }
 

@@ -13,12 +13,11 @@ import {
   unpackFollow,
   withPayload,
 } from '../format/gate-protocol.ts'
-import { digestOf } from '../format/values.ts'
 import type { Feeds } from '../live/feeds.ts'
 import type { Router } from '../routing/router.ts'
 import { ExposedType, problemOf } from './exposed-type.ts'
 import type { Fronts } from './fronts.ts'
-import { type ClientSubscription, PolledSubscription, PushedSubscription } from './subscriptions.ts'
+import { ClientSubscription } from './subscriptions.ts'
 
 /** Forwards the messages of clients. */
 export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts: Fronts): Actor<EntityGate> {
@@ -119,11 +118,10 @@ class ClientSubscriptions {
     const channel = Channel.of(origin)
     const client = channel?.peerUid ?? types.system.uid
     // The server must not push to another actor in a client's name.
-    if (inbox !== undefined && !(inbox instanceof ActorRef && inbox.nodeUid === client && Number.isSafeInteger(number)))
+    if (!(inbox instanceof ActorRef && inbox.nodeUid === client && Number.isSafeInteger(number)))
       throw new InvalidOptionError('follow', 'inbox', 'an actor of this client, followed by an integer', inbox)
     const { position, show } = this.#exposed.viewOf({ key, name, payload, isStream, cursor })
-    const encoded = types.codec.view(payload, name)
-    const bytes = SUBSCRIPTION_BYTES + encoded.length
+    const bytes = SUBSCRIPTION_BYTES + types.codec.view(payload, name).length
     if ((this.#bytes.get(client) ?? 0) + bytes > MAX_CLIENT_BYTES)
       throw new AccessError(
         'ACCESS_DENIED',
@@ -139,15 +137,23 @@ class ClientSubscriptions {
       addTo(this.#bytes, client, sign * bytes)
       if (pair !== null) addTo(this.#counts, pair, sign)
     }
-    // The long polls of one follower have only their message in common.
-    const id = [channel?.ownUid ?? client, number ?? `${name} ${digestOf(encoded)}`, origin.caller?.id].join('/')
+    const id = [channel?.ownUid ?? client, number, origin.caller?.id].join('/')
     const ended = (subscription: ClientSubscription): void => {
       this.#open.delete(subscription)
       count(-1)
     }
-    const followed = { system: types.system, feeds: this.#feeds, origin, channel, position, show, id, ended }
-    const subscription =
-      inbox === undefined ? new PolledSubscription(followed) : new PushedSubscription(followed, inbox)
+    const { system } = types
+    const subscription = new ClientSubscription({
+      system,
+      feeds: this.#feeds,
+      origin,
+      channel,
+      inbox,
+      position,
+      show,
+      id,
+      ended,
+    })
     this.#open.add(subscription)
     count(1)
     subscription.start(position)
@@ -155,7 +161,7 @@ class ClientSubscriptions {
 
   /** Makes the clients ask again, at another server. */
   end(): void {
-    for (const subscription of this.#open) subscription.answer(null)
+    for (const subscription of this.#open) subscription.answer()
   }
 }
 

@@ -1,13 +1,12 @@
 // [slow]
 // Tests of streams and presence, with real clients on virtual time.
-import { actor, createSystem, protocol } from '@troupe/core'
+import { actor, protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
 import { query } from '../api/handlers.ts'
 import { entityTypesOf } from '../api/types.ts'
-import { Live } from '../live/live.ts'
 import { entities } from './client.ts'
 
 const Room = protocol('room')
@@ -446,19 +445,4 @@ test('a page follows by long poll through a server of preview 2, where its strea
   const [follower, stream] = [collect(room.follow('raw')), collect(room.stream('lines'))]
   await advance(500)
   t.deepEqual([follower.values, stream.values, stream.error], [[1, 2], [], null])
-})
-
-test('a Live can be built on a long poll', async (t) => {
-  const system = await createSystem({ name: 'a', log: false })
-  t.teardown(() => system.stop())
-  const [answers, polls, values] = [[[['1', null], 'one'], null, [['2', null], 'two']], [], []]
-  const poll = async (seen) => {
-    polls.push(seen?.[0])
-    return answers.length > 0 ? answers.shift() : new Promise(() => {})
-  }
-
-  await new Promise((resolve) => new Live(system, poll).subscribe((value) => values.push(value) === 2 && resolve()))
-
-  t.deepEqual(values, ['one', 'two'])
-  t.deepEqual(polls.slice(0, 3), [undefined, '1', '1'])
 })

@@ -1,5 +1,5 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
-import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
+import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
 import type { PendingAsk } from '@troupe/core/hooks/internal'
 import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
 import { commitOutcome } from '../activation/commit.ts'
@@ -9,7 +9,7 @@ import { storedName } from '../format/callers.ts'
 import { packPayload } from '../format/durable-message.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
-import type { EntityAskOptions } from '../live/live.ts'
+import { type EntityAskOptions, wrongOption } from '../live/live.ts'
 import type { Carried } from '../routing/pending.ts'
 import type { Call, Life } from '../runner/life.ts'
 import { encodeAnswer, refusalOf } from '../runner/replies.ts'
@@ -32,14 +32,14 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   // Each restart runs the setup, so its durable messages to itself would multiply with each one that fails.
   const isOwn = isSelf(life, ref) && life.phase !== 'set-up' && hasEncoding(encode)
   const to = ref instanceof EntityRef ? ref : isOwn ? { type, key: activation.key } : null
-  const stored = to === null ? null : storedPayload(life, name, () => encode(packPayload(payload, caller)))
-  if (to !== null && stored !== null) {
+  if (to !== null) {
+    const stored = encode(packPayload(payload, caller))
     const trace = carrier.traceOf(name, 'tell', ref as ActorRef<never>)
     const message = { type: to.type, key: to.key, name: storedName(name, caller), payload: stored, trace }
     life.turnFor('ctx.tell').send(message)
     return
   }
-  const isRemote = to === null && ref instanceof ActorRef && ref.nodeUid !== system.uid
+  const isRemote = ref instanceof ActorRef && ref.nodeUid !== system.uid
   const copy = isRemote ? codec.decode(encode()) : copyOf(payload)
   const deliver = (): void => {
     try {
@@ -52,19 +52,6 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   const turn = life.turnFor('ctx.tell')
   turn.tells ??= []
   turn.tells.push(carrier.bound(deliver))
-}
-
-/** @returns null if the payload has no encoding, and this node is alone, so that it can pass the payload by reference */
-function storedPayload({ activation }: Life, name: string, encode: () => Uint8Array): Uint8Array | null {
-  const { type } = activation
-  try {
-    return encode()
-  } catch (error) {
-    if (!(error instanceof NotSerializableError) || type.system.members.length > 1) throw error
-    const consequence = 'is not saved, may overtake other messages, and would fail its turn in a cluster'
-    type.warn(`"${name}" ${consequence}: ${error.message}`, `tell ${name}`)
-    return null
-  }
 }
 
 /** Whether a ref is `ctx.self`, or the current actor as others see it. */
@@ -106,6 +93,8 @@ function startAsk(
   onRead?: () => void,
 ): Promise<unknown> {
   const { ctx, activation } = life
+  const wrong = ref instanceof EntityRef ? wrongOption(options) : null
+  if (wrong !== null) return Promise.reject(wrong)
   const copy = copyOf(payload)
   const askOfActor = ctx.ask as unknown as (ref: object, name: string, ...rest: unknown[]) => Promise<unknown>
   if (!(ref instanceof ActorRef)) return released(life, () => askOfActor(ref, name, copy, options))

@@ -16,13 +16,8 @@ export interface Cursor {
   readonly isPersonal: boolean
 }
 
-/** A `Cursor` on the wire, which is opaque to clients. A client may still have one of preview 2, with only two parts. */
-export type Seen = readonly [
-  version: string,
-  digest: string | null,
-  generation?: string | null,
-  personal?: string | null,
-]
+/** A `Cursor` on the wire, which is opaque to clients. */
+export type Seen = readonly [version: string, digest: string | null, generation: string | null, personal: string | null]
 
 /** An answer that has changed. */
 export interface Shown {

@@ -5,13 +5,10 @@ import { type Cursor, type PackedShown, type Seen, unpackCursor } from './follow
 /** The messages by which clients reach entities through a node. */
 export interface EntityGate {
   request: (request: PackedClientRequest) => unknown
-  /** A separate message, so that a server of preview 2 rejects it instead of ignoring the id. */
+  /** A request with an id. */
   requestOnce: (request: PackedClientRequest) => unknown
-  /**
-   * Pushes values to the inbox, and returns null when the client must ask again. For a client or a server of preview 2 it is a long
-   * poll, which returns the next value, or null after a while.
-   */
-  follow: (request: PackedFollow) => PackedShown | null
+  /** Pushes values to the inbox, and answers when the client must ask again. */
+  follow: (request: PackedFollow) => null
 }
 
 /** The actor of a client that receives the values of one subscription. */
@@ -37,9 +34,9 @@ export type PackedFollow = readonly [
   name: string,
   payload: unknown,
   seen: Seen | null,
-  inbox?: Ref<ClientInbox> | undefined,
-  number?: number | undefined,
-  isStream?: boolean,
+  inbox: Ref<ClientInbox>,
+  number: number,
+  isStream: boolean,
 ]
 
 /** A subscription that a client asks for. */
@@ -48,10 +45,9 @@ export interface Follow {
   readonly name: string
   readonly payload: unknown
   readonly cursor: Cursor | null
-  /** Undefined for a long poll. */
-  readonly inbox: Ref<ClientInbox> | undefined
+  readonly inbox: Ref<ClientInbox>
   /** Identifies the subscription among those of the client. */
-  readonly number: number | undefined
+  readonly number: number
   readonly isStream: boolean
 }
 

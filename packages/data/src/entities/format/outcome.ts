@@ -1,7 +1,6 @@
 import { AskError, type DeadLetterReason, ReplyError } from '@troupe/core'
 import { type AbandonReason, failFor, type Origin, refuse } from '@troupe/core/hooks/internal'
 import { isReplied, isRetryable, markReplied, read, textsOf, toError } from '@troupe/core/internal'
-import { Channel } from './channel.ts'
 import type { EntityCodec } from './codec.ts'
 
 /** The outcome of a request: its encoded answer, or a failure. */
@@ -12,23 +11,6 @@ export interface Failure {
   readonly outcome: 'failed' | 'unknown' | 'not-sent'
   readonly reason: string
   readonly cause: Error
-}
-
-/** An answer without an encoding. A caller on this node gets the value itself. It is stored, and sent to other nodes, as this failure. */
-export class UnencodedAnswer implements Failure {
-  readonly outcome = 'unknown'
-  readonly reason = 'not-serializable'
-  readonly cause: Error
-  readonly value: unknown
-
-  constructor(value: unknown, cause: Error) {
-    this.value = value
-    this.cause = cause
-  }
-
-  reaches(origin: Origin): boolean {
-    return Channel.of(origin) === null
-  }
 }
 
 /** The answer `undefined`. */
@@ -126,7 +108,6 @@ export function notKept(): Failure {
 
 export function answerWith(outcome: Outcome, origin: Origin, codec: EntityCodec): void {
   if (outcome instanceof Uint8Array) origin.settle(codec.decode(outcome))
-  else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) origin.settle(outcome.value)
   else fail(origin, outcome)
 }
 

@@ -20,7 +20,7 @@ export interface Region {
   $pending: (numbers: readonly number[]) => readonly number[]
   /** Returns the span around a position if its outbox has no message for the entity at that path, and otherwise null. */
   $delivered: (query: PackedOutboxQuery) => Span | null
-  /** Whether the program of this node has what the entity of a key needs. Null if its setup has failed; a node of 0.4.0 says false. */
+  /** Whether the program of this node has what the entity of a key needs. Null if its setup has failed. */
   $canRun: (query: PackedProgramQuery) => boolean | null
   /** Makes this node claim a shard that is assigned to another node. */
   $borrow: (shard: number) => void
@@ -35,7 +35,7 @@ export interface Region {
   $restore: (step: RestoreStep) => void
   /** Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. */
   $indexed: (query: IndexedQuery) => readonly Span[] | false
-  /** Moves some of the work that waits for a handler to the dead letters. 0.4.0 lacks it. @returns the number moved */
+  /** Moves some of the work that waits for a handler to the dead letters. @returns the number moved */
   $discard: (filter: WaitingFilter) => number
 }
 
@@ -77,12 +77,11 @@ export interface Claim {
 type Description = Required<Pick<Claim, 'region' | 'isBorrowed'>>
 
 export function encodeDescription({ region, isBorrowed }: Description, codec: EntityCodec): string {
-  return btoa(String.fromCharCode(...codec.encode([region, isBorrowed], '$claimed')))
+  return codec.encode([region, isBorrowed], '$claimed').toBase64()
 }
 
 export function decodeDescription(description: string, codec: EntityCodec): Description {
-  const bytes = Uint8Array.from(atob(description), (character) => character.charCodeAt(0))
-  const [region, isBorrowed] = codec.decode(bytes) as readonly [Ref<Region>, boolean]
+  const [region, isBorrowed] = codec.decode(Uint8Array.fromBase64(description)) as readonly [Ref<Region>, boolean]
   return { region, isBorrowed }
 }
 

@@ -267,8 +267,7 @@ function unpackRecords(records: readonly PackedRecord[]): Pick<SavedRow, 'sessio
       const [_kind, name, payload] = more
       stashed.push({ name, payload: payload.slice() })
     } else {
-      const session = sessions.get(client) ?? { client, requests: [], collapsed: null }
-      sessions.set(client, session)
+      const session = sessions.getOrInsertComputed(client, () => ({ client, requests: [], collapsed: null }))
       if (more === undefined) session.requests.push({ number, keptUntilMs, outcome: answer?.slice() ?? null })
       else if (more[0] === 'failure') session.requests.push({ number, keptUntilMs, outcome: loadedFailure(more[1]) })
       else session.collapsed = { number, keptUntilMs }

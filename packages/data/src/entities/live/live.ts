@@ -1,6 +1,13 @@
-import { type AskOptions, InvalidOptionError, type MessageName, type Payload, type Ref, type Reply } from '@troupe/core'
+import {
+  type AskOptions,
+  InvalidOptionError,
+  type MessageName,
+  type Payload,
+  type Ref,
+  type Reply,
+  UnknownOptionError,
+} from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
 
 /** Options of an ask to an entity. */
 export interface EntityAskOptions extends AskOptions {
@@ -15,6 +22,16 @@ export interface EntityAskOptions extends AskOptions {
 export function wrongId(id: unknown): Error | null {
   const isValid = id === undefined || (typeof id === 'string' && id.length > 0 && id.length <= 128)
   return isValid ? null : new InvalidOptionError('ask', 'id', 'a string of 1 to 128 characters', id)
+}
+
+const ASK_OPTIONS: readonly string[] = ['timeoutMs', 'signal', 'id']
+
+/** An ignored option such as `idempotencyKey` would let a retry run twice. */
+export function wrongOption(options: EntityAskOptions | undefined): Error | null {
+  for (const name in options)
+    if (!ASK_OPTIONS.includes(name) && options[name as keyof EntityAskOptions] !== undefined)
+      return new UnknownOptionError('ask', name, ASK_OPTIONS, null)
+  return null
 }
 
 /** A ref to an entity, on a node or in a page. */
@@ -45,8 +62,7 @@ export interface FollowedRef<P> extends Ref<P> {
    * and returns the next rows. A slow consumer skips nothing.
    *
    * Rows that were deleted before the stream reached them are omitted. Consumers at the same cursor on a node share one
-   * evaluation, unless the query reads `ctx.caller`. A stream waits while its client is connected only to a server that runs an
-   * earlier Troupe release.
+   * evaluation, unless the query reads `ctx.caller`.
    *
    * ```ts
    * // In the entity: lines: query((after: number) => lines.list({ start: after + 1, limit: 100 }))
@@ -99,28 +115,17 @@ export class Live<T> implements AsyncIterable<T> {
   readonly #system: Pick<ClientSystem, 'events' | 'log' | 'stopped'>
   readonly #source: Source<T>
 
-  /** @param values a source, or a long poll, which resolves to null if it timed out */
-  constructor(
-    system: Pick<ClientSystem, 'events' | 'log' | 'stopped'>,
-    values: { readonly source: Source<T> } | ((seen: Seen | null, signal: AbortSignal) => Promise<PackedShown | null>),
-  ) {
+  /** @internal */
+  constructor(system: Pick<ClientSystem, 'events' | 'log' | 'stopped'>, source: Source<T>) {
     this.#system = system
-    this.#source =
-      'source' in values
-        ? values.source
-        : async (next, signal) => {
-            for (let seen: Seen | null = null; !signal.aborted;) {
-              const shown = await values(seen, signal)
-              if (shown === null) continue
-              const latest = unpackForClient(shown)
-              seen = latest.seen
-              void next(latest.answer as T)
-            }
-          }
+    this.#source = source
   }
 
-  /** @param observer a function that gets each value, or an object with `next`, `error` and `complete` */
-  subscribe(observer: LiveObserver<T> | ((value: T) => unknown)): { unsubscribe(): void } {
+  /**
+   * @param observer a function that gets each value, or an object with `next`, `error` and `complete`
+   * @returns the subscription, which `unsubscribe` or `using` ends
+   */
+  subscribe(observer: LiveObserver<T> | ((value: T) => unknown)): { unsubscribe(): void } & Disposable {
     const { log, events, stopped } = this.#system
     const listener = typeof observer === 'function' ? { next: observer } : observer
     const abort = new AbortController()
@@ -145,7 +150,8 @@ export class Live<T> implements AsyncIterable<T> {
       this.#source((value) => call(() => listener.next?.(value)), abort.signal).catch((error) =>
         end(() => (listener.error ? listener.error(error) : log.error('an entity can no longer be followed', error))),
       )
-    return { unsubscribe: () => void end() }
+    const unsubscribe = (): void => void end()
+    return { unsubscribe, [Symbol.dispose]: unsubscribe }
   }
 
   /** A stream waits while the loop body runs. A follower gets only the last of the values that arrive meanwhile. */

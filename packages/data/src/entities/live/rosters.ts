@@ -28,9 +28,10 @@ export class Rosters {
 
   /** Makes a subscription a follower of an entity. Subscriptions with the same id count as one. @returns removes it, after a delay */
   add(key: string, id: string, caller: Caller | null): (delayMs: number) => void {
-    const roster =
-      this.#rosters.get(key) ?? new Roster(this.#router, key, this.nextId(), () => this.#rosters.delete(key))
-    this.#rosters.set(key, roster)
+    const roster = this.#rosters.getOrInsertComputed(
+      key,
+      () => new Roster(this.#router, key, this.nextId(), () => this.#rosters.delete(key)),
+    )
     roster.add(id, caller)
     return (delayMs) => {
       if (delayMs === 0) roster.remove(id)

@@ -53,8 +53,7 @@ export async function discardEverywhere(
         moved += count
       } catch (error) {
         if (!(error instanceof AskError)) throw error
-        // A node of 0.4.0 reports no waiting work.
-        if (error.reason !== 'unhandled') missed.add(region.address)
+        missed.add(region.address)
       }
     })
     await Promise.all(rounds)

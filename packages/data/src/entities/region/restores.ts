@@ -129,27 +129,21 @@ function turnOf(content: EntityContent, generation: string): Turn<Inbound> {
 async function betweenTurns(runner: Runner, work: () => void): Promise<void> {
   if (runner.life?.phase !== 'running') return work()
   const pause = new Pause(runner)
-  const timer = runner.activation.shard.after(HANDLER_MS, pause.reach)
+  const timer = runner.activation.shard.after(HANDLER_MS, pause.reached.resolve)
   runner.enqueue(pause, true)
   try {
-    await pause.reached
+    await pause.reached.promise
     work()
   } finally {
     timer.cancel()
-    pause.end()
+    pause.ended.resolve()
   }
 }
 
-/** A message whose turn does nothing, and lasts until `end`. */
+/** A message whose turn does nothing, and lasts until `ended` is resolved. */
 class Pause extends Inbound {
-  reach!: () => void
-  end!: () => void
-  readonly reached = new Promise<void>((resolve) => {
-    this.reach = resolve
-  })
-  readonly #ended = new Promise<void>((resolve) => {
-    this.end = resolve
-  })
+  readonly reached: PromiseWithResolvers<void> = Promise.withResolvers()
+  readonly ended: PromiseWithResolvers<void> = Promise.withResolvers()
 
   constructor({ activation }: Runner) {
     super(activation, '$restore', '$restore')
@@ -157,8 +151,8 @@ class Pause extends Inbound {
 
   override get ownHandler(): Handler {
     return () => {
-      this.reach()
-      return this.#ended
+      this.reached.resolve()
+      return this.ended.promise
     }
   }
 }

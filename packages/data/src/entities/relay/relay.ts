@@ -168,7 +168,7 @@ export class Relay {
     target.awaited.clear()
     const untilMs = clock.now() + ATTEMPT_MS
     const calls = await breakers.callUnguarded('laneCalls', (database) => database.laneCalls(type, lanes))
-    for (const [lane, queued] of byLane(calls)) void this.#run(target, lane, queued, untilMs, true)
+    for (const [lane, queued] of Map.groupBy(calls, laneOf)) void this.#run(target, lane, queued, untilMs, true)
   }
 
   /** Starts the lanes of one page for each target. @returns whether there were any */
@@ -179,7 +179,7 @@ export class Relay {
     const busy = targets.flatMap(({ lanes }) => [...lanes.keys()])
     const untilMs = clock.now() + ATTEMPT_MS
     const calls = await breakers.call('calls', (database) => database.calls(types, busy))
-    for (const [lane, queued] of byLane(calls))
+    for (const [lane, queued] of Map.groupBy(calls, laneOf))
       void this.#run(targets[types.indexOf(queued[0]!.type)]!, lane, queued, untilMs)
     return calls.length > 0
   }
@@ -201,16 +201,6 @@ export class Relay {
     this.#ended.push({ target, lane, settlements })
     if (settlements.length > 0 && this.#timer !== null) this.#schedule(0)
   }
-}
-
-function byLane(calls: readonly Call[]): ReadonlyMap<string, readonly Call[]> {
-  const lanes = new Map<string, Call[]>()
-  for (const call of calls) {
-    const queued = lanes.get(laneOf(call)) ?? []
-    lanes.set(laneOf(call), queued)
-    queued.push(call)
-  }
-  return lanes
 }
 
 function hasRoom({ lanes, pausedUntilMs }: Target, nowMs: number): boolean {

@@ -210,36 +210,21 @@ function migrated(activation: Activation, saved: object, migrate: Migrate, versi
     type.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
     throw error
   }
-  // The fields of a promise would replace the saved state with the initial one.
-  if (result instanceof Promise) {
-    result.catch(() => {})
-    throw new InvalidOptionError(
-      `ctx.state of ${path}`,
-      'migrate',
-      'a synchronous function that returns the new state',
-      result,
-    )
-  }
   if (isFields(result)) return result
-  const { codec } = type
-  const isChanged =
-    result === undefined && !areEqual(codec.encodeStored(saved), codec.encodeStored(codec.decode(row.state!)))
-  const consequence = isChanged ? 'its changes to the saved state are used' : 'the saved state is discarded'
-  type.warn(
-    `migrate returned no object for ${which}, so ${consequence}; return the new state, or {} to discard it`,
-    'migrated',
-  )
-  return isChanged ? saved : { ...(result as object) }
+  if (result instanceof Promise) result.catch(() => {})
+  const expected = 'a synchronous function that returns the new state as an object, or {} to discard the saved one'
+  throw new InvalidOptionError(`ctx.state of ${path}`, 'migrate', expected, result)
 }
 
 function check(activation: Activation, initial: object, options: StateOptions<object>): StateOptions<object> {
   checkOptions('ctx.state', options, CHECKS)
-  if (!isFields(initial)) {
-    const what =
-      'keeps only the own fields of its initial value, such as the indexes of an array, and none of its methods'
-    activation.type.warn(`ctx.state of ${activation.path} ${what}; pass an object, such as { items: [] }`, 'initial')
-    return options
-  }
+  if (!isFields(initial))
+    throw new InvalidOptionError(
+      `ctx.state of ${activation.path}`,
+      'initial',
+      'an object with fields, such as { items: [] }',
+      initial,
+    )
   const name = lostClassIn(initial)
   if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
     activation.type.warn(

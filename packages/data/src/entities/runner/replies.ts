@@ -4,8 +4,7 @@ import { isOverloaded, spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
-import { type Failure, failureOf, NO_ANSWER, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
-import { copyOf } from '../format/values.ts'
+import { type Failure, failureOf, NO_ANSWER, type Outcome } from '../format/outcome.ts'
 import { checkAnswer, encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
 import type { Life } from './life.ts'
@@ -76,23 +75,12 @@ export function refusalOf({ receipt }: Inbound, error: unknown): Failure {
   return failure.outcome === 'not-sent' && isSaved ? { ...failure, outcome: 'failed', reason: 'refused' } : failure
 }
 
-/** @throws {NotSerializableError | KeyspaceLimitError} unless the caller is on this node, and can get the value itself */
-export function encodeAnswer(activation: Activation, message: Inbound, answer: unknown): Outcome {
+/** @throws {NotSerializableError | KeyspaceLimitError} */
+export function encodeAnswer(activation: Activation, message: Inbound, answer: unknown): Uint8Array {
   // `() => ctx.after(...)` and `() => ctx.timer(...)` return a timer unintentionally.
   if (answer === undefined || !message.isAwaited || spawnedActor.isTimer(answer)) return NO_ANSWER
   const { type, row } = activation
-  try {
-    const bytes = encoded(row, 'the answer', () => type.codec.encode(answer, message.name))
-    checkAnswer(row, bytes)
-    return bytes
-  } catch (thrown) {
-    // A message with a caller comes from a client.
-    if (message.isRemote || message.caller() !== null) throw thrown
-    const error = toError(thrown)
-    type.warn(
-      `"${message.name}" works only for callers on the entity's node: ${error.message}`,
-      `answer ${message.name}`,
-    )
-    return new UnencodedAnswer(copyOf(answer), error)
-  }
+  const bytes = encoded(row, 'the answer', () => type.codec.encode(answer, message.name))
+  checkAnswer(row, bytes)
+  return bytes
 }

@@ -77,12 +77,7 @@ export class Streams {
   readonly #streams = new Map<string, Stream>()
 
   of(client: string): Stream {
-    let stream = this.#streams.get(client)
-    if (stream === undefined) {
-      stream = new Stream(client)
-      this.#streams.set(client, stream)
-    }
-    return stream
+    return this.#streams.getOrInsertComputed(client, newStream)
   }
 
   get holdsRequests(): boolean {
@@ -102,4 +97,8 @@ export class Streams {
   moveAll(moved: Error): void {
     for (const { held } of this.#streams.values()) for (const address of held.values()) address.move(moved)
   }
+}
+
+function newStream(client: string): Stream {
+  return new Stream(client)
 }

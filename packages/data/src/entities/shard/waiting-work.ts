@@ -77,8 +77,7 @@ export class WaitingWork {
   }
 
   add(key: string, id: string, work: Waiting): void {
-    const ofKey = this.#work.get(key) ?? new Map()
-    this.#work.set(key, ofKey)
+    const ofKey = this.#work.getOrInsertComputed(key, () => new Map())
     if (!ofKey.has(id)) ofKey.set(id, { ...work, foundMs: this.#shard.type.clock.now() })
     if (this.#timer === null || (key === this.#undecidedKey && this.#repeats === 0)) this.#searchLater()
   }

@@ -93,7 +93,7 @@ export class ReplicatedShards implements Shards {
         },
         work: (withCuts) => this.#listener?.work?.(withCuts) ?? [],
         leaders: leadersOf(spread),
-        // The same as in the previous release, so that neither takes the leadership from the other.
+        // All releases have this priority, so that no node takes the leadership from another during an update.
         priority: 1,
       },
     )

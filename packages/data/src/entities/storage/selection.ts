@@ -125,18 +125,17 @@ function boundsOf(call: string, name: string, range: IndexRange): (readonly [key
 
 /** The key of a row in base64url, with two bytes for each character, because a key need not be valid Unicode. */
 export function cursorOf(row: string): string {
-  let bytes = ''
-  for (let i = 0; i < row.length; i++) bytes += String.fromCharCode(row.charCodeAt(i) >> 8, row.charCodeAt(i) & 0xff)
-  return btoa(bytes).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+  const view = new DataView(new ArrayBuffer(2 * row.length))
+  for (let i = 0; i < row.length; i++) view.setUint16(2 * i, row.charCodeAt(i))
+  return new Uint8Array(view.buffer).toBase64({ alphabet: 'base64url', omitPadding: true })
 }
 
 /** @returns null if the string is not a cursor */
 function rowOf(cursor: string): string | null {
   if (!/^[\w-]{1,8192}$/.test(cursor) || cursor.length % 4 === 1) return null
-  const bytes = atob(cursor.replaceAll('-', '+').replaceAll('_', '/'))
+  const bytes = Uint8Array.fromBase64(cursor, { alphabet: 'base64url' })
   let row = ''
-  for (let i = 1; i < bytes.length; i += 2)
-    row += String.fromCharCode((bytes.charCodeAt(i - 1) << 8) | bytes.charCodeAt(i))
+  for (let i = 1; i < bytes.length; i += 2) row += String.fromCharCode((bytes[i - 1]! << 8) | bytes[i]!)
   return cursorOf(row) === cursor ? row : null
 }
 

@@ -134,7 +134,7 @@ export class Reads {
   page({ column, columns, merged: earlier, ...listing }: PageRequest): Deferred<unknown> {
     checkColumns(columns)
     if (column !== undefined)
-      throw new InvalidOptionError('list', 'column', 'omitted unless the keyspace uses byColumn()', column)
+      throw new InvalidOptionError('list', 'column', 'omitted unless the keyspace uses ByColumn', column)
     if (this.#routing.refusal !== null) throw this.#routing.refusal
     const sinceMs = this.#ctx.clock.now()
     const untilMs = this.#routing.deadline(sinceMs)
@@ -181,5 +181,5 @@ export class Reads {
 
 function checkColumns(columns: readonly string[] | undefined): void {
   if (columns !== undefined)
-    throw new InvalidOptionError('get', 'columns', 'omitted unless the keyspace uses columnGroups()', columns)
+    throw new InvalidOptionError('get', 'columns', 'omitted unless the keyspace uses ColumnGroups', columns)
 }

@@ -2,7 +2,7 @@ import { createSystem } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
-import { KeyspaceLimitError, keyspace, voting } from '../../index.ts'
+import { KeyspaceLimitError, keyspace, Voting } from '../../index.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
 /** A keyspace of one node on virtual time. `settled` lets time pass, and returns the values or errors. */
@@ -84,7 +84,7 @@ test('an abort during a shared write ends its own update as unknown, and no othe
 })
 
 slowTest('voting validates the value of each queued update', async (t) => {
-  const replicate = voting({ validate: ({ value }) => value >= 0 })
+  const replicate = new Voting({ validate: ({ value }) => value >= 0 })
   const cluster = await StoreCluster.start('abc', { keyspaces: { rows: { replicate } } })
   const rows = cluster.on('a')
   await cluster.during(rows.put('k', 10))

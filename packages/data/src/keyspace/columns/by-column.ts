@@ -20,19 +20,10 @@ import { type Front, frontActor } from './front.ts'
 import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from './moving-rows.ts'
 import { StoredValues, storedListing } from './stored-values.ts'
 
-/**
- * Partitions rows by the value of a column, so that `list({ column: 'Berlin' })` queries only the shard with these rows. A row
- * moves when its value changes.
- *
- * A directory maps each key to its location. So `get` and `put` take two steps, and a `put` that inserts or moves a row takes six.
- * Such a `put` makes five writes.
- *
- * @param name the column. Its values are strings, numbers, booleans or null
- * @throws {InvalidOptionError}
- */
+/** Implements `ByColumn`. @throws {InvalidOptionError} */
 export function byColumn(name: string): Partition {
   if (typeof name !== 'string' || name === '')
-    throw new InvalidOptionError('byColumn', 'name', 'the name of a column', name)
+    throw new InvalidOptionError('ByColumn', 'column', 'the name of a column', name)
   return {
     name: `column ${name}`,
     isOrdered: false,

@@ -1,4 +1,4 @@
-// `byColumn` stores two records for a row: a cell in the shard that owns its column value, and a directory entry (`Place`).
+// `ByColumn` stores two records for a row: a cell in the shard that owns its column value, and a directory entry (`Place`).
 
 /** A stored row, or a placeholder for a row that may arrive. */
 export type Cell = RowCell | ExpectingCell

@@ -16,33 +16,22 @@ import { restOf } from '../../rows/row.ts'
 import { type Front, frontActor } from './front.ts'
 import { prefixEnd, StoredValues, storedListing } from './stored-values.ts'
 
-/**
- * Stores each group of columns in its own shards, so that a request touches only the groups that it needs. `put` writes the groups
- * in its value; `get` and `list` read the groups in their option `columns`. Ungrouped columns form one more group.
- *
- * Each group of a row has its own revision. A change to several groups is not atomic.
- *
- * A read of several groups returns the revision -1.
- *
- * @param groups the columns of each group, by group name. Group by access pattern: separate frequently changed columns from large
- * ones
- * @throws {InvalidOptionError} when a column is in two groups
- */
+/** Implements `ColumnGroups`. @throws {InvalidOptionError} when a column is in two groups */
 export function columnGroups(groups: Readonly<Record<string, readonly string[]>>): Partition {
   const groupOf = new Map<string, string>()
   for (const [name, columns] of Object.entries(groups)) {
     if (!/^[\w-]{1,32}$/.test(name))
       throw new InvalidOptionError(
-        'columnGroups',
+        'ColumnGroups',
         'groups',
         'named with 1 to 32 characters of A-Z, a-z, 0-9, _ and -',
         name,
       )
-    if (!Array.isArray(columns)) throw new InvalidOptionError('columnGroups', name, 'an array of column names', columns)
+    if (!Array.isArray(columns)) throw new InvalidOptionError('ColumnGroups', name, 'an array of column names', columns)
     for (const column of columns) {
       const other = groupOf.get(column)
       if (other !== undefined)
-        throw new InvalidOptionError('columnGroups', 'groups', `disjoint, but "${column}" is also in "${other}"`, name)
+        throw new InvalidOptionError('ColumnGroups', 'groups', `disjoint, but "${column}" is also in "${other}"`, name)
       groupOf.set(column, name)
     }
   }
@@ -162,7 +151,7 @@ class GroupClient implements Front {
         const key = stored.slice(prefixes[i]!.length)
         // `start` is inclusive and `end` is exclusive, so a reverse listing includes its continuation key.
         const isIncluded = until === undefined || (reverse ? key >= until : key < until)
-        if (isIncluded) rows.set(key, [...(rows.get(key) ?? []), part])
+        if (isIncluded) rows.getOrInsert(key, []).push(part)
       }
     }
     const keys = [...rows.keys()].sort((a, b) => (isBefore(a, b) ? -1 : 1))
@@ -192,7 +181,7 @@ class GroupClient implements Front {
     if (typeof value !== 'object' || value === null || Array.isArray(value))
       throw new KeyspaceLimitError(
         'column',
-        `the value of "${key}" must be an object, because the keyspace uses columnGroups()`,
+        `the value of "${key}" must be an object, because the keyspace uses ColumnGroups`,
       )
     const columns = Object.entries(value)
     const groups = new Set(columns.map(([column]) => this.#groups.groupOf(column)))

@@ -3,8 +3,8 @@ import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { type Action, checkLinearizable, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import {
-  byColumn,
-  columnGroups,
+  ByColumn,
+  ColumnGroups,
   type Keyspace,
   KeyspaceLimitError,
   keyspace,
@@ -22,7 +22,10 @@ interface Guest {
   readonly name: string
 }
 
-async function guests(t: ExecutionContext, partition: Partition = byColumn('city')): Promise<Keyspace<Guest>> {
+async function guests(
+  t: ExecutionContext,
+  partition: Partition = new ByColumn({ column: 'city' }),
+): Promise<Keyspace<Guest>> {
   const system = await createSystem({ name: 'guests', askTimeoutMs: 120_000, log: false })
   t.teardown(() => system.stop())
   return keyspace<Guest>(system, 'guests', { partition, shards: 4 })
@@ -126,7 +129,7 @@ slowTest('a row without a usable column, or that is too large, is refused with a
     message: /^the value of "a" is too large/,
   })
   await rows.put('k'.repeat(1_024), { name: '', photo: new Uint8Array(15 * 1024 * 1024 - 18) } as never)
-  t.throws(() => byColumn(''), { code: 'INVALID_OPTION' })
+  t.throws(() => new ByColumn({ column: '' }), { code: 'INVALID_OPTION' })
 })
 
 interface User {
@@ -136,7 +139,7 @@ interface User {
   readonly note?: string
 }
 
-const groups = columnGroups({ profile: ['name', 'bio'], counters: ['visits'] })
+const groups = new ColumnGroups({ groups: { profile: ['name', 'bio'], counters: ['visits'] } })
 
 async function users(t: ExecutionContext): Promise<Keyspace<User>> {
   const system = await createSystem({ name: 'users', log: false })
@@ -209,14 +212,14 @@ test('shards belong to one group each', (t) => {
   t.is(starts[0], '')
   t.is(starts.filter((start) => start.startsWith('counters/')).length, 2)
   t.true(groups.positionOf('counters/ada') > 'counters/')
-  t.throws(() => columnGroups({ a: ['x'], b: ['x'] }), { message: /"x" is also in "a"/ })
-  t.throws(() => columnGroups({ 'a/b': ['x'] }), { code: 'INVALID_OPTION' })
+  t.throws(() => new ColumnGroups({ groups: { a: ['x'], b: ['x'] } }), { message: /"x" is also in "a"/ })
+  t.throws(() => new ColumnGroups({ groups: { 'a/b': ['x'] } }), { code: 'INVALID_OPTION' })
 })
 
 type Below = (bound: number) => number
 
 const clock = { now: () => 0, wall: () => 0 }
-const byCity = byColumn('city')
+const byCity = new ByColumn({ column: 'city' })
 const cities = ['Berlin', 'Paris', 'Rome'] as const
 
 interface Row {

@@ -151,7 +151,7 @@ export class MovingRows {
     if (view === undefined || row === undefined || (at !== null && at !== view.place.value.at))
       throw new KeyspaceLimitError(
         'batch',
-        `a batch cannot insert "${key}" or change its partition column in a keyspace with byColumn(); use put()`,
+        `a batch cannot insert "${key}" or change its partition column in a keyspace with ByColumn; use put()`,
       )
     return isSettled(view.cell) && view.place.value.arrival === undefined ? view.cell : null
   }

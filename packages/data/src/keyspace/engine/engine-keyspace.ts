@@ -187,10 +187,7 @@ export class EngineKeyspace {
 
   #changed(shard: number, revision: number | null): Head {
     this.#heads.get(shard)?.wake()
-    let wake!: () => void
-    const next = new Promise<void>((resolve) => {
-      wake = resolve
-    })
+    const { promise: next, resolve: wake } = Promise.withResolvers<void>()
     const head = { revision, next, wake }
     this.#heads.set(shard, head)
     return head

@@ -150,10 +150,7 @@ export class Sources {
   }
 
   async #answerOf<A>({ ref }: KnownHost, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {
-    let end!: (answer: A | null) => void
-    const answer = new Promise<A | null>((resolve) => {
-      end = resolve
-    })
+    const { promise: answer, resolve: end } = Promise.withResolvers<A | null>()
     const request = { host: ref.id, end }
     this.#asks.add(request)
     // The watcher asks again, or asks another host.

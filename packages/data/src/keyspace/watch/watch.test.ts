@@ -1,6 +1,6 @@
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { byRange, type Keyspace, type KeyspaceOptions, keyspace, multiWriter, type WatchOptions } from '../../index.ts'
+import { ByRange, type Keyspace, type KeyspaceOptions, keyspace, MultiWriter, type WatchOptions } from '../../index.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../../testing/simulated.ts'
 
 const ABC = ['a', 'b', 'c']
@@ -25,7 +25,7 @@ async function untilShards({ on, during, world }: SimulatedKeyspace<string>, sha
   await world.advance(3_000)
 }
 
-for (const replicate of [undefined, multiWriter()])
+for (const replicate of [undefined, new MultiWriter()])
   slowTest(
     `a watch of ${replicate?.name ?? 'consensus'} gets the put that follows its call, on any node, and no older one`,
     async (t) => {
@@ -95,7 +95,7 @@ slowTest('a watch resumes after each of its changes, within a batch too, after a
 })
 
 slowTest('a watch resumes through splits and merges, with the changes of each key once and in order', async (t) => {
-  const cluster = await withApp({ partition: byRange(), maxShardBytes: 1_000 })
+  const cluster = await withApp({ partition: new ByRange(), maxShardBytes: 1_000 })
   const { world, on, during } = cluster
   const write = (value: string) => during(Promise.all(['p', 'q', 'r'].map((key) => on('a').put(key, value, ASK))))
   await write('0')

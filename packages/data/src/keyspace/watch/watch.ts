@@ -8,8 +8,8 @@ import { decodePosition } from './watch-position.ts'
 import { Sources, type WatchSources } from './watch-sources.ts'
 import { Run, Watcher, type WatchRequest } from './watcher.ts'
 
-/** Call it to end the watch. */
-export interface Watch {
+/** Call it to end the watch, or declare it with `using`. */
+export interface Watch extends Disposable {
   (): void
   /** The position after the last change that was, or is being, passed to `onChange`. Save it for the option `after`. */
   position(): string
@@ -122,6 +122,6 @@ export class Watches {
     this.#watches.set(ref, refuse)
     if (this.#refusal !== null) refuse()
     else if (this.#isOpen && this.#map !== null) ref.tell('$map', this.#map)
-    return Object.assign(stop, { position: () => run().position(watched) })
+    return Object.assign(stop, { position: () => run().position(watched), [Symbol.dispose]: stop })
   }
 }

@@ -120,9 +120,8 @@ export class Leases {
 
   /** The holder of a worker. A new one lasts until `save`, unless it gets a lease. */
   holderOf(worker: string, leaseMs: number): Holder {
-    const holder = this.#holders.get(worker) ?? { worker, leaseMs, untilMs: 0, suspects: null, leases: new Set() }
+    const holder = this.#holders.getOrInsertComputed(worker, newHolder)
     holder.leaseMs = leaseMs
-    this.#holders.set(worker, holder)
     return holder
   }
 
@@ -202,4 +201,8 @@ export class Leases {
 
 function unparkedOf({ leases }: Holder): readonly Lease[] {
   return [...leases].filter(({ isParked }) => !isParked)
+}
+
+function newHolder(worker: string): Holder {
+  return { worker, leaseMs: 0, untilMs: 0, suspects: null, leases: new Set() }
 }

@@ -5,19 +5,10 @@ import { join } from 'node:path'
 import { AskError, createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { raftGroup } from '@troupe/strategies/consensus'
+import { Asynchronous, Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import {
-  asynchronous,
-  consensus,
-  entities,
-  entity,
-  keyspace,
-  multiWriter,
-  primaryBackup,
-  store,
-  voting,
-} from '../../../index.ts'
+import { entities, entity, keyspace, MultiWriter, store, Voting } from '../../../index.ts'
 import { groupName } from '../../../shards/shard-map.ts'
 import { ASK } from '../../../testing/simulated.ts'
 import { StoreCluster } from '../../../testing/store-cluster.ts'
@@ -27,11 +18,11 @@ import { compactor } from './compactor.ts'
 const SECRET = 'ada@example.org'
 const HOUR_MS = 3_600_000
 const STRATEGIES = {
-  consensus: consensus(),
-  multiWriter: multiWriter(),
-  voting: voting({ validate: () => true }),
-  primaryBackup: primaryBackup(),
-  asynchronous: asynchronous({ copies: 3 }),
+  consensus: new Majority(),
+  multiWriter: new MultiWriter(),
+  voting: new Voting({ validate: () => true }),
+  primaryBackup: new PrimaryBackup(),
+  asynchronous: new Asynchronous({ copies: 3 }),
 }
 
 function filesWithSecret(cluster, nodes) {
@@ -151,7 +142,7 @@ test('a system that stops right after it has opened its first keyspace logs no e
 
 test('compact names a dropped keyspace that needs its program', async (t) => {
   const cluster = await StoreCluster.start('a', {
-    keyspaces: { rows: {}, kept: {}, old: { replicate: primaryBackup() } },
+    keyspaces: { rows: {}, kept: {}, old: { replicate: new PrimaryBackup() } },
   })
   await cluster.restart('a', { minMembers: 1 })
 

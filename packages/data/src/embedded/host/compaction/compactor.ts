@@ -188,7 +188,7 @@ export async function compactNodes(
   const reasonOn = async (uid: string | null): Promise<string | null> => {
     if (uid === null) return 'it is offline'
     const agent = agents.find((ref) => nodeOf(ref) === uid)
-    if (agent === undefined) return 'it cannot be reached, or runs an earlier version of Troupe'
+    if (agent === undefined) return 'it cannot be reached'
     const failed = await agent.ask('compact', undefined, { timeoutMs, ...options })
     return failed.length === 0 ? null : `it could not compact ${failed.join(' and ')}`
   }

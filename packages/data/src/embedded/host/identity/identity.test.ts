@@ -2,17 +2,17 @@
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
+import { PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { SimulatedDisk } from '@troupe/testkit'
 import test from 'ava'
 import {
-  byRange,
+  ByRange,
   entities,
   entity,
   KeyspaceFolderError,
   KeyspaceOptionsError,
   keyspace,
-  primaryBackup,
   readFolders,
 } from '../../../index.ts'
 import { type Program, StoreCluster } from '../../../testing/store-cluster.ts'
@@ -297,7 +297,7 @@ test('the errors of an entity type name it and entities(...), not its keyspace',
 
 slowTest('a node that is restarted with another partition runs no replica, and is not ready', async (t) => {
   const cluster = await StoreCluster.start('abc')
-  await cluster.restart('c', { keyspaces: { rows: { partition: byRange() } } })
+  await cluster.restart('c', { keyspaces: { rows: { partition: new ByRange() } } })
   await cluster.fill('a', 30)
   await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceOptionsError })
   t.false((await cluster.health('c')).isReady)
@@ -326,7 +326,7 @@ for (const what of ['reads its disk', 'joins the keyspace'])
   })
 
 slowTest('new nodes do not bootstrap a keyspace whose files a member has without using them', async (t) => {
-  const program = { keyspaces: { rows: { replicate: primaryBackup() } } }
+  const program = { keyspaces: { rows: { replicate: new PrimaryBackup() } } }
   const cluster = await StoreCluster.start('a', program)
   await cluster.fill('a', 30)
   await cluster.restart('a', { keyspaces: {} })
@@ -342,7 +342,7 @@ slowTest(
   async (t) => {
     const cluster = await StoreCluster.start('abc', { keyspaces: {} })
     // No other node can stand in for a keyspace with this strategy.
-    const program = { keyspaces: { rows: { replicate: primaryBackup() } } }
+    const program = { keyspaces: { rows: { replicate: new PrimaryBackup() } } }
     await cluster.restart('a', program)
     await cluster.fill('a', 30)
     await cluster.stop('a')
@@ -394,7 +394,7 @@ slowTest(
   'a new keyspace that was rolled back is kept by remove, and deployed again in another order [release]',
   async (t) => {
     const before = { keyspaces: { old: {} }, copies: 2 }
-    const after = { keyspaces: { old: {}, rows: { replicate: primaryBackup() } }, copies: 2 }
+    const after = { keyspaces: { old: {}, rows: { replicate: new PrimaryBackup() } }, copies: 2 }
     const cluster = await StoreCluster.start('abc', before)
     await cluster.restart('a', after)
     await cluster.fill('a', 30)

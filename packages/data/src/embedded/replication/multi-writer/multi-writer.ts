@@ -47,7 +47,7 @@ export class MultiWriter<V = unknown> implements Replication {
   readonly #report: ((conflict: MergeConflict) => void) | null
 
   constructor(options: MultiWriterOptions<V> = {}) {
-    checkOptions('multiWriter', options, { copies: is.integer(1, 9), merge: isRule, onConflict: is.function })
+    checkOptions('MultiWriter', options, { copies: is.integer(1, 9), merge: isRule, onConflict: is.function })
     const { copies = 3, merge = lastWriter(), onConflict = null } = options
     const rule = typeof merge === 'function' ? mergedBy(merge as (earlier: unknown, later: unknown) => unknown) : merge
     this.name = `multi-writer/${rule.name}`

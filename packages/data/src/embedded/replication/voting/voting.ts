@@ -47,11 +47,11 @@ export class Voting<V = unknown> implements Replication {
 
   constructor(options: VotingReplicationOptions<V>) {
     const check = { copies: is.integer(1, 9), threshold: is.integer(1) }
-    requireOptions('voting', options, { validate: is.function }, check)
+    requireOptions('Voting', options, { validate: is.function }, check)
     const { copies = 3, validate } = options
     const { threshold = Math.floor(copies / 2) + 1 } = options
     if (threshold > copies)
-      throw new InvalidOptionError('voting', 'threshold', `at most "copies" (${copies})`, threshold)
+      throw new InvalidOptionError('Voting', 'threshold', `at most "copies" (${copies})`, threshold)
     this.copies = copies
     this.#options = { copies, threshold }
     this.#validate = validate as Validator
