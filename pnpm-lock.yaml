@@ -224,9 +224,6 @@ importers:
       lit-html:
         specifier: ^3.3.3
         version: 3.3.3
-      lossless-json:
-        specifier: ^4.3.4
-        version: 4.3.4
       memjs:
         specifier: ^1.3.0
         version: 1.3.2
@@ -897,6 +894,9 @@ importers:
 
   packages/test-tools:
     devDependencies:
+      lossless-json:
+        specifier: 4.3.4
+        version: 4.3.4
       nanoid:
         specifier: 5.1.16
         version: 5.1.16
@@ -909,9 +909,6 @@ importers:
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
-      lossless-json:
-        specifier: ^4.3.4
-        version: 4.3.4
     devDependencies:
       '@troupe/test-tools':
         specifier: workspace:^

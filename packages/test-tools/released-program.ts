@@ -30,7 +30,8 @@ export async function releasedProgram(file: string, folder: string, commit: stri
     bundle: true,
     format: 'esm',
     platform: 'node',
-    nodePaths: [join(ROOT, 'node_modules')],
+    // This package has the dependencies that only the releases need.
+    nodePaths: [join(ROOT, 'node_modules'), fileURLToPath(new URL('node_modules', import.meta.url))],
     // The releases derive the uid of a client with the alphabet of nanoid 5, which this package has.
     alias: { nanoid: fileURLToPath(import.meta.resolve('nanoid')) },
     external: ['lmdb'],

@@ -1,5 +1,3 @@
-import { isInteger, parse } from 'lossless-json'
-
 /**
  * Encodes a value as JSON. Maps and sets become lists, and big integers texts such as `5n`.
  *
@@ -19,14 +17,16 @@ export function toJson(value: unknown): string | undefined {
  * @throws {SyntaxError}
  */
 export function fromJson(text: string): unknown {
-  // A number keeps 15 digits, and `JSON.parse` is faster.
+  // A number keeps 15 digits, and `JSON.parse` is faster without a reviver.
   if (!/\d{16}/.test(text)) return JSON.parse(text)
-  return parse(text, null, { parseNumber: exactNumber, onDuplicateKey: ({ newValue }) => newValue })
+  return JSON.parse(text, (_name, value: unknown, context?: { readonly source?: string }) =>
+    typeof value === 'number' ? exactNumber(value, context!.source!) : value,
+  )
 }
 
-function exactNumber(digits: string): number | bigint {
-  const number = Number(digits)
-  return isInteger(digits) && !Number.isSafeInteger(number) && String(number) !== digits ? BigInt(digits) : number
+function exactNumber(number: number, digits: string): number | bigint {
+  const isRounded = !Number.isSafeInteger(number) && /^-?\d+$/.test(digits) && String(number) !== digits
+  return isRounded ? BigInt(digits) : number
 }
 
 /** The integer that the digits of a large number state, for ordering it among bigints. Its binary value may differ from that. */

@@ -701,6 +701,27 @@ test('history lines: a big integer is written as a text, and a value that contai
   })
 })
 
+test('history lines: an integer that a number would round is read exactly, at any depth', (t) => {
+  const line = (value) => `{"process":1,"type":"invoke","f":"write","value":${value}}`
+  const text =
+    '[9007199254740993, {"a": -9007199254740993}, 9007199254740992, 0.12345678901234567, 1e21, "9007199254740993"]'
+  t.deepEqual(readHistory(line(text))[0]!.value, [
+    9007199254740993n,
+    { a: -9007199254740993n },
+    2 ** 53,
+    Number('0.12345678901234567'),
+    1e21,
+    '9007199254740993',
+  ])
+})
+
+test('history lines: a byte-order mark and CRLF change nothing, and UTF-16 or a stray NUL is named', (t) => {
+  const text = '{"process":1,"type":"invoke","f":"read"}\n{"process":1,"type":"ok","f":"read","value":1}\n'
+  t.deepEqual(readHistory(`\uFEFF${text.replaceAll('\n', '\r\n')}`), readHistory(text))
+  t.throws(() => readHistory(Buffer.from(`\uFEFF${text}`, 'utf16le').toString()), { message: /^line 1: .*UTF-16/ })
+  t.throws(() => readHistory(`${text}\0`), { message: /^line 3: .*NUL/ })
+})
+
 test('historyDiagram: operations are drawn one per line on an axis of time', (t) => {
   const history: HistoryEvent[] = [
     { process: 1, type: 'invoke', f: 'write', value: 1 },

@@ -78,6 +78,8 @@ function* recordsOf(text: string): Generator<NumberedRecord> {
     // `trim` removes a byte-order mark too.
     const json = line.trim()
     if (json === '') continue
+    if (json.includes('\0'))
+      throw wrong(at + 1, 'it contains a NUL character, so the file is UTF-16 or corrupt; save it as UTF-8')
     if (json.startsWith('['))
       throw wrong(at + 1, "expected an object, but got an array; `jq -c '.[]'` prints one event per line")
     try {
