@@ -2,16 +2,21 @@ import childProcess from 'node:child_process'
 import nodeCrypto from 'node:crypto'
 import dgram from 'node:dgram'
 import dns from 'node:dns'
+import dnsPromises from 'node:dns/promises'
 import fs from 'node:fs'
 import fsPromises from 'node:fs/promises'
 import http from 'node:http'
+import http2 from 'node:http2'
 import https from 'node:https'
 import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import os from 'node:os'
+import perfHooks from 'node:perf_hooks'
 import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import tls from 'node:tls'
+import util from 'node:util'
+import v8 from 'node:v8'
 import { AmbientCallError } from './simulation-error.ts'
 import { FIXED_KEY, FOR_LIBRARIES, type RunServices, STAND_INS, type StandIn } from './stand-ins.ts'
 
@@ -34,10 +39,21 @@ interface Ambient {
   readonly prefix: string
   readonly names: readonly string[] | null
   readonly wayOut: string
+  /** Selects the ambient calls by their arguments. Default: all. */
+  readonly when?: (args: readonly unknown[]) => boolean
 }
 
 const HOST = 'the state of the host does not depend on the seed'
 const KEY_NAMES = ['generateKey', 'generateKeyPair', 'generatePrime'].flatMap((name) => [name, `${name}Sync`])
+const NOW_NAMES = ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO']
+const RANDOMIZED = "it uses the host's random numbers: use HMAC, Ed25519 or AES in a simulation"
+const HEAP_NAMES = [
+  'getHeapStatistics',
+  'getHeapSpaceStatistics',
+  'getHeapCodeStatistics',
+  'getCppHeapStatistics',
+  'queryObjects',
+]
 const TIMER_NAMES = ['setTimeout', 'setInterval', 'setImmediate']
 
 /**
@@ -45,24 +61,69 @@ const TIMER_NAMES = ['setTimeout', 'setInterval', 'setImmediate']
  * order.
  */
 const AMBIENT: readonly Ambient[] = [
-  { owner: globalThis.performance, prefix: 'performance.', names: ['now', 'mark', 'measure', 'toJSON'], wayOut: TIME },
+  {
+    owner: globalThis.performance,
+    prefix: 'performance.',
+    names: ['now', 'mark', 'measure', 'timerify', 'toJSON'],
+    wayOut: TIME,
+  },
+  { owner: Temporal.Now, prefix: 'Temporal.Now.', names: NOW_NAMES, wayOut: TIME },
+  { owner: perfHooks, prefix: 'perf_hooks.', names: ['timerify', 'createSlidingWindowHistogram'], wayOut: TIME },
+  { owner: perfHooks, prefix: 'perf_hooks.', names: ['eventLoopUtilization', 'monitorEventLoopDelay'], wayOut: HOST },
   { owner: globalThis.performance, prefix: 'performance.', names: ['eventLoopUtilization'], wayOut: HOST },
   { owner: Math, prefix: 'Math.', names: ['random'], wayOut: CHANCE },
   { owner: process, prefix: 'process.', names: ['nextTick'], wayOut: "use the runtime's defer" },
   // Must precede its owner, which is replaced together with its properties.
   { owner: process.hrtime, prefix: 'process.hrtime.', names: ['bigint'], wayOut: TIME },
-  { owner: process, prefix: 'process.', names: ['hrtime', 'uptime', 'cpuUsage', 'resourceUsage'], wayOut: TIME },
+  {
+    owner: process,
+    prefix: 'process.',
+    names: ['hrtime', 'uptime', 'cpuUsage', 'threadCpuUsage', 'resourceUsage'],
+    wayOut: TIME,
+  },
   { owner: process.memoryUsage, prefix: 'process.memoryUsage.', names: ['rss'], wayOut: HOST },
-  { owner: process, prefix: 'process.', names: ['memoryUsage'], wayOut: HOST },
-  { owner: process, prefix: 'process.', names: ['exit', 'abort', 'kill'], wayOut: "use the node's exit" },
+  {
+    owner: process,
+    prefix: 'process.',
+    names: ['memoryUsage', 'availableMemory', 'getActiveResourcesInfo'],
+    wayOut: HOST,
+  },
+  { owner: process, prefix: 'process.', names: ['exit', 'abort', 'kill', 'execve'], wayOut: "use the node's exit" },
   { owner: os, prefix: 'os.', names: ['uptime', 'freemem', 'loadavg'], wayOut: HOST },
   // Garbage collection is not deterministic.
+  { owner: v8, prefix: 'v8.', names: HEAP_NAMES, wayOut: HOST },
   { owner: WeakRef.prototype, prefix: 'WeakRef.', names: ['deref'], wayOut: HOST },
   { owner: FinalizationRegistry.prototype, prefix: 'FinalizationRegistry.', names: ['register'], wayOut: HOST },
   { owner: Atomics, prefix: 'Atomics.', names: ['wait', 'waitAsync'], wayOut: TIMER },
   { owner: globalThis, prefix: '', names: TIMER_NAMES, wayOut: TIMER },
   { owner: globalThis, prefix: '', names: ['fetch'], wayOut: OUTSIDE },
   { owner: nodeCrypto, prefix: 'crypto.', names: KEY_NAMES, wayOut: FIXED_KEY },
+  { owner: nodeCrypto.ECDH.prototype, prefix: 'ECDH.', names: ['generateKeys'], wayOut: FIXED_KEY },
+  { owner: nodeCrypto.DiffieHellman.prototype, prefix: 'DiffieHellman.', names: ['generateKeys'], wayOut: FIXED_KEY },
+  {
+    owner: nodeCrypto.DiffieHellmanGroup.prototype,
+    prefix: 'DiffieHellman.',
+    names: ['generateKeys'],
+    wayOut: FIXED_KEY,
+  },
+  { owner: nodeCrypto, prefix: 'crypto.', names: ['encapsulate', 'publicEncrypt'], wayOut: RANDOMIZED },
+  { owner: crypto.subtle, prefix: 'crypto.subtle.', names: ['encapsulateBits', 'encapsulateKey'], wayOut: RANDOMIZED },
+  {
+    owner: nodeCrypto,
+    prefix: 'crypto.',
+    names: ['sign'],
+    wayOut: RANDOMIZED,
+    when: ([, , key]) => signsAtRandom(key),
+  },
+  {
+    owner: nodeCrypto.Sign.prototype,
+    prefix: 'Sign.',
+    names: ['sign'],
+    wayOut: RANDOMIZED,
+    when: ([key]) => signsAtRandom(key),
+  },
+  { owner: util, prefix: 'util.', names: ['debounce', 'throttle'], wayOut: TIMER },
+  { owner: navigator.locks, prefix: 'navigator.locks.', names: ['request', 'query'], wayOut: HOST },
   { owner: timers, prefix: 'timers.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises, prefix: 'timers/promises.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises.scheduler, prefix: 'scheduler.', names: ['wait', 'yield'], wayOut: TIMER },
@@ -71,9 +132,11 @@ const AMBIENT: readonly Ambient[] = [
   { owner: childProcess, prefix: 'child_process.', names: ALL, wayOut: OUTSIDE },
   { owner: net, prefix: 'net.', names: ['connect', 'createConnection', 'createServer'], wayOut: OUTSIDE },
   { owner: dns, prefix: 'dns.', names: ALL, wayOut: OUTSIDE },
+  { owner: dnsPromises, prefix: 'dns/promises.', names: ALL, wayOut: OUTSIDE },
   { owner: dgram, prefix: 'dgram.', names: ['createSocket'], wayOut: OUTSIDE },
   { owner: tls, prefix: 'tls.', names: ['connect', 'createServer'], wayOut: OUTSIDE },
   { owner: http, prefix: 'http.', names: ['get', 'request', 'createServer'], wayOut: OUTSIDE },
+  { owner: http2, prefix: 'http2.', names: ['connect', 'createServer', 'createSecureServer'], wayOut: OUTSIDE },
   { owner: https, prefix: 'https.', names: ['get', 'request', 'createServer'], wayOut: OUTSIDE },
 ]
 
@@ -144,12 +207,12 @@ export class AmbientTrap {
    * @returns the simulated result for a library; undefined if the host may answer the call
    * @throws {AmbientCallError} if code of the run made the call, and not Node itself
    */
-  check(call: string, wayOut: string, trap: Callable): number | undefined {
+  check(call: string, wayOut: string, trap: Callable, args: readonly unknown[] = []): unknown {
     if (!this.#isInside()) return undefined
     const site = callSite(trap)
     if (site === null) return undefined
     const simulate = FOR_LIBRARIES.get(call)
-    if (simulate !== undefined && LIBRARY.test(site)) return simulate(this.#services)
+    if (simulate !== undefined && LIBRARY.test(site)) return simulate(this.#services, args)
     const error = new AmbientCallError(call, site, wayOut)
     this.#onAmbientCall(error)
     throw error
@@ -158,10 +221,11 @@ export class AmbientTrap {
 
 function replaceAll(): void {
   replaced = []
-  for (const { owner, prefix, names, wayOut } of AMBIENT) {
+  for (const { owner, prefix, names, wayOut, when } of AMBIENT) {
     for (const name of names ?? plainFunctionsOf(owner)) {
       const original: unknown = Reflect.get(owner, name)
-      if (typeof original === 'function') replace(owner, name, trap(original as Callable, `${prefix}${name}()`, wayOut))
+      if (typeof original === 'function')
+        replace(owner, name, trap(original as Callable, `${prefix}${name}()`, wayOut, when))
     }
   }
   for (const standIn of STAND_INS) replace(standIn.owner, standIn.name, simulated(standIn))
@@ -184,9 +248,10 @@ function define(owner: object, name: string, after: PropertyDescriptor): void {
   Object.defineProperty(owner, name, after)
 }
 
-function trap(original: Callable, call: string, wayOut: string): Callable {
+function trap(original: Callable, call: string, wayOut: string, when: Ambient['when']): Callable {
   const trap = function (this: unknown, ...args: unknown[]): unknown {
-    return active?.check(call, wayOut, trap) ?? Reflect.apply(original, this, args)
+    const answer = when?.(args) === false ? undefined : active?.check(call, wayOut, trap, args)
+    return answer ?? Reflect.apply(original, this, args)
   }
   // Copy properties: `setTimeout` has a promise version behind a symbol, and `process.hrtime` has a method.
   for (const key of Reflect.ownKeys(original)) {
@@ -194,6 +259,19 @@ function trap(original: Callable, call: string, wayOut: string): Callable {
     if (descriptor !== undefined && key !== 'prototype') Object.defineProperty(trap, key, descriptor)
   }
   return trap
+}
+
+/** Only EdDSA and RSA without PSS give one signature for a message. An invalid key is left to Node's own error. */
+function signsAtRandom(given: unknown): boolean {
+  const { key = given, padding } = Object(given) as { readonly key?: unknown; readonly padding?: number }
+  if (padding === nodeCrypto.constants.RSA_PKCS1_PSS_PADDING) return true
+  try {
+    const isParsed = util.types.isKeyObject(key)
+    const { asymmetricKeyType = 'rsa' } = isParsed ? key : nodeCrypto.createPrivateKey(given as string)
+    return !['ed25519', 'ed448', 'rsa'].includes(asymmetricKeyType)
+  } catch {
+    return false
+  }
 }
 
 function simulated({ owner, prefix, name, call, refusal }: StandIn): Callable {
@@ -246,8 +324,8 @@ function trapFormats(owner: Intl.DateTimeFormat): void {
 
 /** Traps the current time. Dates created from numbers or a text are deterministic. */
 function trapDate(original: DateConstructor): DateConstructor {
-  const check = (call: string, trap: object): number | undefined => active?.check(call, TIME, trap as Callable)
-  const now = (): number => check('Date.now()', now) ?? original.now()
+  const check = (call: string, trap: object): unknown => active?.check(call, TIME, trap as Callable)
+  const now = (): unknown => check('Date.now()', now) ?? original.now()
   const handler: ProxyHandler<DateConstructor> = {
     construct(target, args, newTarget) {
       const simulatedMs = args.length === 0 ? check('new Date()', handler.construct!) : undefined

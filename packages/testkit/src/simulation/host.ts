@@ -19,15 +19,13 @@ type UncaughtName = keyof typeof UNCAUGHT
 
 /**
  * Runs all pending promise jobs and ticks synchronously, in 31 ns if there are none. Virtual time may advance only
- * after that. An `await` is not enough, as a chain of promises may be longer. Undocumented, but present in Node 20, 22
- * and 24.
+ * after that. An `await` is not enough, as a chain of promises may be longer. Undocumented, but present in Node 26.
  */
 const tickCallback = (process as { _tickCallback?: () => void })._tickCallback
 // Saved, as the globals are replaced by traps during a run.
 const { setImmediate, performance } = globalThis
+const { threadCpuUsage } = process
 const now = performance.now
-/** Node has the usage of one thread from 22.19. That of the whole process is never lower. */
-const cpuUsage = (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage ?? process.cpuUsage
 
 /**
  * Stack frames of the simulation below each turn. The limit of stack traces is raised by them, so that awaiting
@@ -69,7 +67,7 @@ export class Host {
 
   /** The CPU time that the run's thread has used, in ms. Other programs on a busy machine do not increase it. */
   cpuMs(): number {
-    const { user, system } = cpuUsage.call(process)
+    const { user, system } = threadCpuUsage.call(process)
     return (user + system) / 1_000
   }
 
@@ -99,10 +97,8 @@ export class Host {
   /** Calls `burst` until it returns true, with turns of the host in between. */
   async hold(uncaught: Uncaught, burst: () => boolean): Promise<void> {
     const before = lastHold
-    let release!: () => void
-    lastHold = new Promise((resolve) => {
-      release = resolve
-    })
+    const { promise, resolve: release } = Promise.withResolvers<void>()
+    lastHold = promise
     await before
     this.#uncaught = uncaught
     const restore = this.#takeOver()

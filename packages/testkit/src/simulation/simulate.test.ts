@@ -1,13 +1,15 @@
 import { execFile } from 'node:child_process'
-import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import nodeCrypto, { generateKeyPairSync, randomUUID } from 'node:crypto'
 import { existsSync, promises } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import http from 'node:http'
 import os from 'node:os'
+import perfHooks from 'node:perf_hooks'
 import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
+import util, { promisify } from 'node:util'
+import v8 from 'node:v8'
 import { runInThisContext } from 'node:vm'
 import { isMainThread } from 'node:worker_threads'
 import { deflate } from 'node:zlib'
@@ -509,11 +511,7 @@ test.serial('a turn that a stall of the machine has delayed is no livelock [real
       if (++runs === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_000)
     },
   })
-  const { user, system } = process.cpuUsage()
   const { violations } = await simulate({ scenario: stalled, seed: 1, turnLimitMs: 1_000, trap: false })
-  const usage = process.cpuUsage({ user, system })
-  // Before Node 22.19, the CPU time of other test files in this process counts too.
-  if (!('threadCpuUsage' in process) && usage.user + usage.system > 800_000) return t.pass()
   t.deepEqual({ violations, runs }, { violations: [], runs: 2 })
 })
 
@@ -663,12 +661,27 @@ test('simulate rejects invalid options', async (t) => {
   t.throws(() => scenario({ name: 'nobody' } as never), { instanceOf: InvalidOptionError, message: /"start"/ })
 })
 
+const { privateKey: EC_KEY } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+const EC_PEM = EC_KEY.export({ type: 'pkcs8', format: 'pem' })
+
 /** Each function calls, on a line of its own, an API whose result does not depend on the seed. */
 const AMBIENT: Record<string, () => unknown> = {
   'Date.now()': () => Date.now(),
   'new Date()': () => new Date(),
   'Date()': () => Date(),
+  'Temporal.Now.instant()': () => Temporal.Now.instant(),
+  'Temporal.Now.plainDateISO()': () => Temporal.Now.plainDateISO('UTC'),
   'performance.now()': () => performance.now(),
+  'perf_hooks.eventLoopUtilization()': () => perfHooks.eventLoopUtilization(),
+  'process.threadCpuUsage()': () => process.threadCpuUsage(),
+  'v8.getHeapStatistics()': () => v8.getHeapStatistics(),
+  'util.debounce()': () => util.debounce(() => {}, 1),
+  'navigator.locks.request()': () => navigator.locks.request('a', () => {}),
+  'crypto.sign()': () => nodeCrypto.sign('sha256', new Uint8Array(1), EC_KEY),
+  'Sign.sign()': () => nodeCrypto.createSign('sha256').sign({ key: EC_PEM }),
+  'ECDH.generateKeys()': () => nodeCrypto.createECDH('prime256v1').generateKeys(),
+  'crypto.encapsulate()': () => nodeCrypto.encapsulate(EC_KEY),
+  'crypto.subtle.encapsulateBits()': () => crypto.subtle.encapsulateBits('ML-KEM-768', null),
   'performance.timeOrigin': () => performance.timeOrigin,
   'performance.nodeTiming': () => performance.nodeTiming,
   'event.timeStamp': () => new Event('late').timeStamp,
@@ -718,7 +731,9 @@ async function callInRun(call: () => unknown): Promise<{ readonly caught: unknow
 
 test('a library gets random numbers from the seed and the virtual time, and still no timer', async (t) => {
   const library = (source: string) => runInThisContext(source, { filename: '/app/node_modules/some-sdk/index.js' })
-  const read = library('() => [Math.random(), performance.now(), Date.now(), new Date().getTime()]')
+  const read = library(
+    '() => [Math.random(), performance.now(), Date.now(), new Date().getTime(), Temporal.Now.instant().epochMilliseconds]',
+  )
   const readings = async (seed: number): Promise<number[][]> => {
     const world = new World({ seed })
     const all: number[][] = []
@@ -731,7 +746,12 @@ test('a library gets random numbers from the seed and the virtual time, and stil
   t.deepEqual(await readings(1), [first, second])
   t.true(first![0]! >= 0 && first![0]! < 1)
   t.not((await readings(2))[0]![0], first![0])
-  t.deepEqual(second!.map((value, i) => value - first![i]!).slice(1), [60_000, 60_000, 60_000])
+  t.deepEqual(second!.map((value, i) => value - first![i]!).slice(1), [60_000, 60_000, 60_000, 60_000])
+  let hours = 0
+  const { caught } = await callInRun(() => {
+    hours = library('() => Temporal.Now.plainDateTimeISO("+03:00").since(Temporal.Now.plainDateTimeISO("UTC")).hours')()
+  })
+  t.deepEqual([caught, hours], [undefined, 3])
   t.like((await callInRun(library('() => setTimeout(() => {}, 1)'))).caught, { code: 'AMBIENT_CALL' })
 })
 
@@ -745,6 +765,57 @@ test('an ambient API throws within a run, and the violation names the API and th
     t.like(world.violations, [{ kind: 'nondeterminism', name: `ambient: ${name}`, message: (caught as Error).message }])
     t.is(world.violations.length, 1)
   }
+})
+
+/** Reading these may print a warning. */
+const DEPRECATED = /^(fips|prng|rng|pseudoRandomBytes)$/
+
+/** The functions that are not replaced: they compute a result from their arguments, or describe or configure the host. */
+const UNTRAPPED: readonly (readonly [owner: object, names: RegExp])[] = [
+  [Temporal.Now, /^timeZoneId$/],
+  [Math, /^(?!random$)/],
+  [Atomics, /^(load|store|add|sub|and|or|xor|exchange|compareExchange|isLockFree|notify|pause)$/],
+  [crypto, /^$/],
+  [crypto.subtle, /^$/],
+  [
+    nodeCrypto,
+    /^(create|get|set)[A-Z]|^(argon2|hkdf|pbkdf2|scrypt)Sync$|^(checkPrime(Sync)?|diffieHellman|parsePKCS12|private(De|En)crypt|publicDecrypt|timingSafeEqual|verify|hash|decapsulate|secureHeapUsed)$/,
+  ],
+  [perfHooks, /^(create|import)Histogram$/],
+  [performance, /^(clear|getEntries|set)|^(markResourceTiming|(add|remove)EventListener|dispatchEvent)$/],
+  [timers, /^clear/],
+  [timersPromises, /^$/],
+]
+
+test.serial(
+  'each function of time and chance in this release of Node is replaced, or known to be harmless',
+  async (t) => {
+    const functionsOf = (owner: object): [string, unknown][] => {
+      const names = new Set(Object.getOwnPropertyNames(owner))
+      for (const name in owner) names.add(name)
+      return [...names]
+        .filter((name) => /^[a-z]/.test(name) && !DEPRECATED.test(name) && typeof owner[name] === 'function')
+        .map((name) => [name, owner[name]])
+    }
+    const before = UNTRAPPED.map(([owner]) => functionsOf(owner))
+    let unknown: string[] | null = null
+    await callInRun(() => {
+      unknown = UNTRAPPED.flatMap(([owner, known], i) =>
+        before[i].filter(([name, original]) => owner[name] === original && !known.test(name)).map(([name]) => name),
+      )
+    })
+    t.deepEqual(unknown, [])
+  },
+)
+
+test('a signature without random numbers is allowed', async (t) => {
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519')
+  const data = new Uint8Array(1)
+  const { caught } = await callInRun(() => {
+    for (const key of [privateKey, privateKey.export({ type: 'pkcs8', format: 'pem' })])
+      t.true(nodeCrypto.verify(null, data, publicKey, nodeCrypto.sign(null, data, key)))
+  })
+  t.is(caught, undefined)
 })
 
 test('an ambient API that was imported by name throws too', async (t) => {

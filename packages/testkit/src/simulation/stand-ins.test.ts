@@ -1,11 +1,14 @@
 import {
-  createHash,
+  argon2,
+  argon2Sync,
   getRandomValues,
+  hash,
   randomBytes,
   randomFill,
   randomFillSync,
   randomInt,
   randomUUID,
+  randomUUIDv7,
   scrypt,
   scryptSync,
   webcrypto,
@@ -14,7 +17,7 @@ import { promisify } from 'node:util'
 import test from 'ava'
 import { World } from './world.ts'
 
-const hex = (bytes) => Buffer.from(bytes).toString('hex')
+const hex = (bytes) => new Uint8Array(bytes).toHex()
 const TEXT = new TextEncoder().encode('tea')
 
 /** Runs a program on a node, and returns its result. */
@@ -32,6 +35,7 @@ const DRAWS = {
   'crypto.randomUUID': () => crypto.randomUUID(),
   'crypto.getRandomValues': () => crypto.getRandomValues(new Uint32Array(4)).join(),
   'randomUUID of node:crypto': () => randomUUID(),
+  randomUUIDv7: () => randomUUIDv7(),
   'getRandomValues of node:crypto': () => hex(getRandomValues(new Uint8Array(16))),
   'webcrypto of node:crypto': () => webcrypto.randomUUID(),
   randomBytes: () => hex(randomBytes(16)),
@@ -109,7 +113,7 @@ test('crypto.subtle gives real results and errors after a fixed virtual time, ho
     return [hex(digest), error, world.nowMs, ticks]
   })
 
-  t.is(digest, createHash('sha256').update(TEXT).digest('hex'))
+  t.is(digest, hash('sha256', TEXT))
   t.deepEqual([error, tookMs, ticks], ['NotSupportedError', 0.4, 0])
 })
 
@@ -131,4 +135,26 @@ test('a call of crypto.subtle that cannot be simulated says what to write instea
     resultOf(() => crypto.subtle.sign(curve, privateKey, TEXT)),
     { message: /stand-ins\.test\.ts:\d+.*use HMAC, Ed25519 or RSASSA-PKCS1-v1_5/ },
   )
+})
+
+test('randomUUIDv7 starts with the virtual time of its node', async (t) => {
+  const world = new World()
+  const seen = []
+  world.add('a', ({ runtime }) => runtime.scheduler.after(5_000, () => seen.push(randomUUIDv7(), runtime.clock.wall())))
+  await world.start()
+  await world.advance(6_000)
+  const [id, wallMs] = seen
+  t.regex(id, /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/)
+  t.is(Number.parseInt(id.replace('-', '').slice(0, 12), 16), Math.floor(wallMs))
+})
+
+test('argon2 and getPublicKey give their real results on virtual time', async (t) => {
+  const parameters = { message: 'tea', nonce: 'salt and pepper', parallelism: 1, tagLength: 8, memory: 8, passes: 1 }
+  const { subtle } = crypto
+  const { privateKey, publicKey } = await subtle.generateKey('Ed25519', true, ['sign', 'verify'])
+  const results = await resultOf(async () => [
+    hex(await promisify(argon2)('argon2id', parameters)),
+    hex(await subtle.exportKey('raw', await subtle.getPublicKey(privateKey, ['verify']))),
+  ])
+  t.deepEqual(results, [hex(argon2Sync('argon2id', parameters)), hex(await subtle.exportKey('raw', publicKey))])
 })

@@ -43,17 +43,20 @@ export const STAND_INS: readonly StandIn[] = [
   ...within(crypto, { randomUUID, getRandomValues: (run, original, args) => fill(run, original(...args)) }),
   ...within(nodeCrypto, {
     randomUUID,
+    randomUUIDv7,
     randomBytes: withCallback((run, original, args) => fill(run, original(...args))),
     randomInt: withCallback(randomInt),
     randomFillSync,
     randomFill: withCallback((_run, _, args) => Reflect.apply(nodeCrypto.randomFillSync, null, args)),
     pbkdf2: withCallback((_run, _, args) => Reflect.apply(nodeCrypto.pbkdf2Sync, null, args)),
     scrypt: withCallback((_run, _, args) => Reflect.apply(nodeCrypto.scryptSync, null, args)),
+    argon2: withCallback((_run, _, args) => Reflect.apply(nodeCrypto.argon2Sync, null, args)),
     hkdf: withCallback((_run, _, args) => Reflect.apply(nodeCrypto.hkdfSync, null, args)),
   }),
   ...['digest', 'verify', 'decrypt', 'deriveBits', 'deriveKey', 'importKey', 'exportKey', 'unwrapKey'].map((name) =>
     ofSubtle(name),
   ),
+  ...['getPublicKey', 'decapsulateBits', 'decapsulateKey'].map((name) => ofSubtle(name)),
   ofSubtle('sign', ([algorithm]) => unlessRandomized(algorithm, 'HMAC, Ed25519 or RSASSA-PKCS1-v1_5')),
   ofSubtle('encrypt', ([algorithm]) => unlessRandomized(algorithm, 'AES')),
   ofSubtle('wrapKey', ([, , , algorithm]) => unlessRandomized(algorithm, 'AES')),
@@ -63,13 +66,28 @@ export const STAND_INS: readonly StandIn[] = [
   },
 ]
 
+type ForLibrary = (run: RunServices, args: readonly unknown[]) => unknown
+
 /** The results of these calls for installed libraries, whose users cannot replace the calls. */
-export const FOR_LIBRARIES: ReadonlyMap<string, (run: RunServices) => number> = new Map([
-  ['Math.random()', ({ random }: RunServices) => random.next() / 2 ** 32],
-  ['performance.now()', ({ clock }: RunServices) => clock.now()],
-  ['Date.now()', ({ clock }: RunServices) => Math.floor(clock.wall())],
-  ['new Date()', ({ clock }: RunServices) => Math.floor(clock.wall())],
+export const FOR_LIBRARIES: ReadonlyMap<string, ForLibrary> = new Map<string, ForLibrary>([
+  ['Math.random()', ({ random }) => random.next() / 2 ** 32],
+  ['performance.now()', ({ clock }) => clock.now()],
+  ['Date.now()', wallMs],
+  ['new Date()', wallMs],
+  ['Temporal.Now.instant()', (run) => zonedNow(run, []).toInstant()],
+  ['Temporal.Now.zonedDateTimeISO()', zonedNow],
+  ['Temporal.Now.plainDateTimeISO()', (run, args) => zonedNow(run, args).toPlainDateTime()],
+  ['Temporal.Now.plainDateISO()', (run, args) => zonedNow(run, args).toPlainDate()],
+  ['Temporal.Now.plainTimeISO()', (run, args) => zonedNow(run, args).toPlainTime()],
 ])
+
+function wallMs({ clock }: RunServices): number {
+  return Math.floor(clock.wall())
+}
+
+function zonedNow(run: RunServices, [zone = Temporal.Now.timeZoneId()]: readonly unknown[]): Temporal.ZonedDateTime {
+  return Temporal.Instant.fromEpochMilliseconds(wallMs(run)).toZonedDateTimeISO(zone as string)
+}
 
 function within(owner: object, calls: Readonly<Record<string, StandIn['call']>>): StandIn[] {
   return Object.entries(calls).map(([name, call]) => ({ owner, prefix: 'crypto.', name, call }))
@@ -84,12 +102,21 @@ function timeout(run: RunServices, original: Callable, [delayMs]: unknown[]): un
   return controller.signal
 }
 
-/** Version 4 of RFC 9562. */
 function randomUUID(run: RunServices): string {
+  return uuidOf(fill(run, Buffer.alloc(16)), 4)
+}
+
+function randomUUIDv7(run: RunServices): string {
   const bytes = fill(run, Buffer.alloc(16))
-  bytes[6] = 0x40 | (bytes[6]! & 0x0f)
+  bytes.writeUIntBE(wallMs(run), 0, 6)
+  return uuidOf(bytes, 7)
+}
+
+/** Sets the version and the variant of RFC 9562. */
+function uuidOf(bytes: Uint8Array, version: number): string {
+  bytes[6] = (version << 4) | (bytes[6]! & 0x0f)
   bytes[8] = 0x80 | (bytes[8]! & 0x3f)
-  return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  return bytes.toHex().replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
 function randomInt({ random }: RunServices, original: Callable, args: unknown[]): number {
