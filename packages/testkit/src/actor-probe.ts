@@ -5,8 +5,10 @@ import {
   actor,
   type Context,
   type Deferred,
+  oneForOne,
   protocol,
   type Ref,
+  type Supervision,
   type Terminated,
 } from '@troupe/core'
 import { checkSystem } from '@troupe/core/internal'
@@ -58,6 +60,8 @@ export class ActorProbe<P> implements Probe<P> {
   readonly #terminated = new Map<string, Terminated>()
   #context: Context<Own> | null = null
   #ref: unknown = null
+  /** The error of the latest call of `fail`. */
+  #failure: Error | null = null
 
   /** @param answer null: requests wait for `reply` */
   constructor(time: Stepper, answer: ProbeAnswer | null) {
@@ -65,15 +69,24 @@ export class ActorProbe<P> implements Probe<P> {
     this.#answer = answer
   }
 
-  /** The actor to start for this probe, with protocol `id`. */
-  behaviour(id: string): Actor<Own> {
-    return actor(protocol<Own>(id), (context) => {
-      this.#context = context
-      return {
-        'probe:terminated': (terminated) => void this.#terminated.set(terminated.ref.id, terminated),
-        unhandled: (name: string, payload: unknown) => this.#receive(context, { name, payload }),
-      }
-    })
+  /** The actor to start for this probe, with protocol `id`. @param supervise that of the actor that it replaces */
+  behaviour(id: string, supervise: Supervision = this.#supervision()): Actor<Own> {
+    return actor(
+      protocol<Own>(id),
+      (context) => {
+        this.#context = context
+        return {
+          'probe:terminated': (terminated) => void this.#terminated.set(terminated.ref.id, terminated),
+          unhandled: (name: string, payload: unknown) => this.#receive(context, { name, payload }),
+        }
+      },
+      { supervise },
+    )
+  }
+
+  /** By default an actor resumes after a failed task, so nobody would notice `fail`. An `answer` that throws fails only its request. */
+  #supervision(): Supervision {
+    return oneForOne({ decide: (error) => (error === this.#failure ? 'stop' : 'resume') })
   }
 
   /** Sets the ref of the started actor. */
@@ -182,8 +195,14 @@ export class ActorProbe<P> implements Probe<P> {
     await this.#time.advance(0)
   }
 
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#time.advance(0)
+    if (this.#context?.signal.aborted === false) await this.stop()
+  }
+
   async fail(error: Error): Promise<void> {
     const context = await this.#started()
+    this.#failure = error
     context.task(() => Promise.reject(error))
     await this.#time.advance(0)
   }

@@ -3,6 +3,7 @@ import {
   type ActorSystem,
   AskError,
   actor,
+  alwaysRestart,
   type ChildFailed,
   type Context,
   createSystem,
@@ -11,6 +12,7 @@ import {
   oneForOne,
   protocol,
   type Ref,
+  stopOnFailure,
   type Terminated,
 } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
@@ -138,7 +140,7 @@ test('expectTerminated sees the end of an actor, with the reason if it was watch
     },
   }))
   const stopping = system.spawn(short)
-  const failing = system.spawn(short)
+  const failing = system.spawn(short, { supervise: stopOnFailure })
   const gone = system.spawn(short)
   await fails(t, seen.expectTerminated(stopping, 20), `${stopping.path} did not terminate within 20 ms`)
   stopping.tell('end')
@@ -282,7 +284,7 @@ test('behave returns the answer and the effects of each message, and fires timer
 })
 
 test('the outcome of a message is replied, waiting, failed with the thrown error, or refused', async (t) => {
-  const alone = await behave(door)
+  const alone = await behave(door, { supervise: stopOnFailure })
   t.like(await alone.handle('lock', 42), { outcome: 'replied', reply: true, error: null })
   const waiting = await alone.handle('later')
   t.like(waiting, { outcome: 'waiting', reply: undefined, error: null })
@@ -403,6 +405,21 @@ test('the actor is notified when a child stops or fails', async (t) => {
   await alone.child('first').fail(new Error('on purpose'))
   t.is((await audit.expect('note')).payload, `${BOSS}/first failed: on purpose`)
   t.throws(() => alone.child('third'), { message: 'no child "third" was started; the children are first, second' })
+})
+
+test('a probe outlives an answer that throws, and a child that fails keeps the supervision of its definition', async (t) => {
+  const child = actor('child', () => ({}), { supervise: alwaysRestart })
+  const parent = actor('parent', (ctx) => {
+    ctx.watch(ctx.spawn(child, { name: 'child' }), 'ended')
+    return { ended() {} }
+  })
+  await using alone = await behave(parent)
+  await alone.child('child').fail(new Error('on purpose'))
+  t.deepEqual((await alone.advance(1_000)).handled, [])
+
+  const parser = alone.standIn('parser', (_name, text) => JSON.parse(text))
+  await t.throwsAsync(within(alone.runtime, parser.ref.ask('parse', '{')))
+  t.is(await within(alone.runtime, parser.ref.ask('parse', '7')), 7)
 })
 
 test('a forwarded message is one effect, and its answer is that of the other actor', async (t) => {

@@ -38,7 +38,7 @@ export type ReplyTo<P, K> = K extends keyof P ? Reply<P, K> : unknown
  * An actor that belongs to the test. Pass its `ref` to the code under test, then check which messages arrive. Methods
  * that wait advance time in steps of 1 ms, and no further than needed.
  */
-export interface Probe<P = Anything> {
+export interface Probe<P = Anything> extends AsyncDisposable {
   readonly ref: Ref<P>
   /** Messages that have arrived and were not expected yet, oldest first. */
   readonly pending: readonly Received<P>[]
@@ -84,9 +84,9 @@ export interface Probe<P = Anything> {
    * @returns rejects with {@link ProbeError} when it has not stopped in time
    */
   expectTerminated(ref: AnyRef, withinMs?: number): Promise<Terminated>
-  /** Stops the probe, to test how others react. */
+  /** Stops the probe, to test how others react. The end of `await using` stops it too. */
   stop(): Promise<void>
-  /** Makes the probe fail. Its supervision decides what follows. */
+  /** Makes the probe fail, so it stops with the reason `failed`. If it replaces a child with `supervise`, that decides instead. */
   fail(error: Error): Promise<void>
 }
 

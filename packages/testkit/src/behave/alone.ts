@@ -31,7 +31,7 @@ export interface Handled<R> extends Behaviour {
 }
 
 /** An actor that runs alone, under the control of a test. */
-export interface Alone<P> {
+export interface Alone<P> extends AsyncDisposable {
   /**
    * Ref of the actor, to pass to others. Messages sent with it are recorded as effects of the actor, so the test sends
    * its own with `handle`.
@@ -63,7 +63,7 @@ export interface Alone<P> {
    * @throws {ProbeError} when it has started none
    */
   child<Q = Anything>(name: string): Probe<Q>
-  /** Stops the actor and its system. @returns what it did in the meantime */
+  /** Stops the actor and its system, as the end of `await using` does. @returns what it did in the meantime */
   stop(): Promise<Behaviour>
 }
 

@@ -156,6 +156,10 @@ export class Stage<P> implements Alone<P>, Recorder {
     return this.#taken()
   }
 
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop()
+  }
+
   // Recorder, used by the recording context.
 
   record(effect: Effect): void {
@@ -174,7 +178,10 @@ export class Stage<P> implements Alone<P>, Recorder {
 
   standInFor(context: Context<AnyProtocol>, definition: AnyDefinition, options: SpawnOptions | undefined): AnyRef {
     const standIn = new ActorProbe<Anything>(this.runtime, null)
-    const behaviour = typeof definition?.setup === 'function' ? standIn.behaviour(definition.id) : definition
+    const behaviour =
+      typeof definition?.setup === 'function'
+        ? standIn.behaviour(definition.id, definition.options?.supervise)
+        : definition
     const spawn: (behaviour: AnyDefinition, options?: SpawnOptions) => AnyRef = context.spawn
     const ref = spawn.call(context, behaviour, options)
     standIn.startedAs(ref)
@@ -195,10 +202,10 @@ function failureOf(error: AskError): { outcome: 'failed' | 'refused' | 'abandone
   if (error.outcome === 'unknown') return { outcome: 'abandoned', error: null }
   // The asker's error wraps the error that was thrown.
   const { cause } = error
-  const original = cause instanceof Error && cause.cause instanceof Error ? cause.cause : cause
+  const original = Error.isError(cause) && Error.isError(cause.cause) ? cause.cause : cause
   return {
     outcome: error.reason === 'refused' ? 'refused' : 'failed',
-    error: original instanceof Error ? original : error,
+    error: Error.isError(original) ? original : error,
   }
 }
 

@@ -11,7 +11,7 @@ const fail = () => Promise.reject(new RangeError('broken'))
 /** Nodes that do not know each other, and answer after 700 ms. */
 function cluster({ onStart = () => {}, ...options } = {}) {
   const start = async (node, meter) => {
-    await node.createSystem()
+    await node.createSystem({ stopOnSignals: true })
     await onStart(node, meter)
     return node
   }

@@ -165,6 +165,11 @@ export class World {
     return this.#finishing(`${name} did not stop`, this.#machine(name).stop())
   }
 
+  /** Ends all processes at the end of `using`. It crashes them, because a graceful stop may never end under the faults that remain. */
+  [Symbol.dispose](): void {
+    for (const machine of this.#machines.values()) machine.crash()
+  }
+
   /** Sends SIGTERM to a machine, which kills a process without a handler. Resolves when the process has ended. @internal */
   terminate(name: string): Promise<void> {
     return this.#machine(name).terminate()
