@@ -1,5 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { cachedBuild } from '@troupe/test-tools/cached-build'
@@ -65,6 +74,7 @@ function packagesOf(commit: string, dir: string): Plugin {
   const archive = spawnSync('git', ['archive', '--format=tar', commit, '.'], { cwd: packages, maxBuffer: 2 ** 30 })
   if (archive.status !== 0) throw new Error(`--before=${commit}: ${archive.stderr.toString().trim()}`)
   spawnSync('tar', ['-x', '-C', scope], { input: archive.stdout })
+  useNewestDefaults(join(scope, 'core/src/system/defaults.ts'))
   for (const name of readdirSync(scope)) {
     const installed = join(packages, name, 'node_modules')
     if (existsSync(installed)) symlinkSync(installed, join(scope, name, 'node_modules'))
@@ -82,4 +92,10 @@ function packagesOf(commit: string, dir: string): Plugin {
       })
     },
   }
+}
+
+/** Makes `defaults: '0.5'` the default of a commit that has this option, so that both sides of a comparison behave alike. */
+function useNewestDefaults(file: string): void {
+  const source = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  if (source.includes('OF_0_5')) writeFileSync(file, source.replace('undefined ? ORIGINAL', 'undefined ? OF_0_5'))
 }

@@ -26,9 +26,9 @@ export class CountingActor {
   /** Resolves when `count` more messages have been handled. Creates one promise for all of them. */
   after(count: number): Promise<void> {
     this.#left = count
-    return new Promise((resolve) => {
-      this.#done = resolve
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#done = resolve
+    return promise
   }
 }
 

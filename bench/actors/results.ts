@@ -48,8 +48,6 @@ export class Results {
 
   #of(name: string, column: string): Measured[] {
     const key = `${name}/${column}`
-    const samples = this.#samples.get(key) ?? []
-    this.#samples.set(key, samples)
-    return samples
+    return this.#samples.getOrInsertComputed(key, () => [])
   }
 }

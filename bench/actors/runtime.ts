@@ -18,10 +18,10 @@ export class Gate {
 
   /** @param start starts the actors' work */
   pass(start: () => void): Promise<number> {
-    return new Promise((resolve) => {
-      this.#open = resolve
-      start()
-    })
+    const { promise, resolve } = Promise.withResolvers<number>()
+    this.#open = resolve
+    start()
+    return promise
   }
 
   /** @param count number of operations */

@@ -1,9 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
-import { releasedProgram } from '@troupe/test-tools/released-program'
+import { pathToFileURL } from 'node:url'
 import { type Bench, type Report, type RunOptions, ratiosOf, rotated, samplesReport } from '../bench.ts'
+import { bundle, COMMIT } from '../bundle.ts'
 import { type Case, measure } from './actor-program.ts'
 
 const COUNTS: Readonly<Record<Case, number>> = { hit: 1_000_000, miss: 50_000, missWithSignal: 50_000 }
@@ -12,7 +10,7 @@ export const cacheActor: Bench = {
   name: 'cache-actor',
   about: 'the CPU time of a hit and a miss of a cache actor; --before=COMMIT compares HEAD with that commit',
   rounds: 15,
-  extra: { before: /^[0-9a-f]{7,40}$/ },
+  extra: { before: COMMIT },
   async run({ rounds, quick, extra: { before } }: RunOptions): Promise<Report> {
     const programs = before === undefined ? [measure] : [await bundled('HEAD'), await bundled(before)]
     const samples: Record<string, number[]> = {}
@@ -34,11 +32,10 @@ export const cacheActor: Bench = {
 
 /** Both sides of a comparison are bundles, so that they are compiled alike. */
 async function bundled(commit: string): Promise<typeof measure> {
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
+  const built = await bundle('cache/actor-program.ts', commit)
   try {
-    const file = await releasedProgram(fileURLToPath(new URL('actor-program.ts', import.meta.url)), folder, commit)
-    return (await import(pathToFileURL(file).href)).measure
+    return (await import(pathToFileURL(join(built.dir, 'actor-program.js')).href)).measure
   } finally {
-    rmSync(folder, { recursive: true })
+    built.remove()
   }
 }

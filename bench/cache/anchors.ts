@@ -25,9 +25,10 @@ export function traceOf(anchors: Anchors, name: string, folder: string): Trace {
   const firstKeyOf = new Map<string, number>()
   const pieces = parts.flatMap(({ trace, times = 1 }) => {
     const { requests, keys } = traceOf(anchors, trace, folder)
-    const first =
-      firstKeyOf.get(trace) ?? [...firstKeyOf.values()].reduce((a, b) => Math.max(a, b), 0) + keys + 1_000_000
-    firstKeyOf.set(trace, first)
+    const first = firstKeyOf.getOrInsertComputed(
+      trace,
+      () => [...firstKeyOf.values()].reduce((a, b) => Math.max(a, b), 0) + keys + 1_000_000,
+    )
     return Array.from({ length: times }, () => requests.map((key) => first + key))
   })
   const whole = new Uint32Array(pieces.reduce((sum, { length }) => sum + length, 0))

@@ -37,7 +37,7 @@ export function replayCommand(args: readonly string[], out: Pick<Console, 'log' 
     out.log(`requests ${trace.requests.length} misses ${missed} ratio ${ratio}%`)
     return 0
   } catch (error) {
-    out.error(error instanceof Error ? error.message : String(error))
+    out.error(Error.isError(error) ? error.message : String(error))
     return 1
   }
 }

@@ -2,7 +2,7 @@
  * The cost below WebSockets: `net` accepts sockets and parses nothing, `http` parses their requests. Both answer like a
  * WebSocket server, and send each client two messages.
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { figures, type ServerCommand } from './figures.ts'
@@ -10,7 +10,7 @@ import { figures, type ServerCommand } from './figures.ts'
 const sockets: Socket[] = []
 
 function upgrade(socket: Socket, key: string): void {
-  const accept = createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64')
+  const accept = hash('sha1', `${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, 'base64')
   const head = ['HTTP/1.1 101 Switching Protocols', 'Upgrade: websocket', 'Connection: Upgrade']
   socket.write(`${[...head, `Sec-WebSocket-Accept: ${accept}`].join('\r\n')}\r\n\r\n`)
   socket.on('error', () => {})

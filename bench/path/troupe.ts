@@ -1,6 +1,7 @@
 import { type ActorSystem, actor, createSystem, protocol, type Ref } from '@troupe/core'
 import { balancer, node, RoundRobin } from '@troupe/strategies/balancing'
 import { cache, Lru, MemoryStore } from '@troupe/strategies/caching'
+import { PrimaryBackup, query, replicaGroup, replicated } from '@troupe/strategies/replication'
 import { webSocketTransport } from '@troupe/transport-ws'
 import {
   CACHED_ORDERS,
@@ -36,7 +37,7 @@ export function startOf(setup: Setup): Start {
   return async (role, ports) => {
     if (role === 'caller') return caller(ports, nodes)
     const system = await systemOf(role, ports, replicas)
-    const group = await groupOn(system, setup)
+    const group = groupOn(system, setup)
     if (!nodes.includes(role)) return {}
     const Orders = protocol<Orders>(role)
     const orders = actor(Orders, (ctx) => ({ write: () => ctx.forward(group), query: () => ctx.forward(group) }))
@@ -45,10 +46,8 @@ export function startOf(setup: Setup): Start {
   }
 }
 
-async function groupOn(system: ActorSystem, setup: Setup): Promise<Ref<Orders>> {
+function groupOn(system: ActorSystem, setup: Setup): Ref<Orders> {
   const { isActor, readsBackups, replicas } = SETUPS[setup]
-  // `--before` bundles this file with commits that lack these names, which a static import would refuse.
-  const { PrimaryBackup, query, replicaGroup, replicated } = await import('@troupe/strategies/replication')
   const options = { strategy: new PrimaryBackup(), holdsCopies: replicas.includes(system.name) }
   if (!isActor) return replicaGroup(system, 'orders', table, options)
   const definition = replicated(protocol<Orders>('orders'), (ctx) => {

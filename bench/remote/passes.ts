@@ -85,9 +85,9 @@ export class Passes {
         for (let i = 0; i < BURST; i++) this.#tell(list[i]!)
         await new Promise<void>((resolve) => setImmediate(resolve))
       } else {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve
-        })
+        const { promise, resolve } = Promise.withResolvers<void>()
+        this.#wake = resolve
+        await promise
       }
     }
     if (this.#hadSum !== this.#toldSum) throw new Error(`${this.#toldSum} was told, and ${this.#hadSum} arrived`)

@@ -59,7 +59,7 @@ class Results {
       if (idle) this.#idle.set(column, idle)
       if (measured === undefined) continue
       const key = `${name}/${column}`
-      this.#samples.set(key, [...(this.#samples.get(key) ?? []), measured])
+      this.#samples.getOrInsert(key, []).push(measured)
     }
   }
 

@@ -107,7 +107,7 @@ export class Results {
 
   add(column: Column, { kind, inFlight }: Load, sample: Sample): void {
     const key = `${kind}/${inFlight}/${column}`
-    this.#samples.set(key, [...(this.#samples.get(key) ?? []), sample])
+    this.#samples.getOrInsert(key, []).push(sample)
   }
 
   /** Prints a note on stderr at once, outside of the object of `--json`. */

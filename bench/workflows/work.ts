@@ -99,9 +99,6 @@ export function jobsOf({ add, work }: Jobs): Pick<Works, 'jobs' | 'loneJobs'> {
 /** A promise that resolves at a number of calls of `add`. */
 export function countdown(count: number): { readonly add: () => void; readonly reached: Promise<void> } {
   let left = count
-  let resolve: () => void
-  const reached = new Promise<void>((done) => {
-    resolve = done
-  })
+  const { promise: reached, resolve } = Promise.withResolvers<void>()
   return { add: () => void (--left === 0 && resolve()), reached }
 }

@@ -180,9 +180,7 @@ class Hauls {
 
   #pair({ from, to }: Told): Pair {
     const key = `${from} ${to}`
-    const pair = this.#pairs.get(key) ?? new Pair()
-    this.#pairs.set(key, pair)
-    return pair
+    return this.#pairs.getOrInsertComputed(key, () => new Pair())
   }
 }
 

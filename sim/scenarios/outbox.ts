@@ -106,7 +106,7 @@ async function order(client: SimulatedClient): Promise<void> {
     await outbox.tell(Customer, name, 'ordered', id)
     await new Promise<void>((resolve) => system.after(random.below(200), resolve))
     if (random.below(3) === 0) throw rollback
-    orders.set(name, [...(orders.get(name) ?? []), id])
+    orders.getOrInsert(name, []).push(id)
     return job
   })
   const job = await transaction.catch((error) => {

@@ -184,8 +184,7 @@ const noticesInTime: Checker = {
   name: 'notices-in-time',
   check(history) {
     const heard = new Map<unknown, HistoryEvent[]>()
-    for (const event of history)
-      if (event.f === 'heard') heard.set(event.value, [...(heard.get(event.value) ?? []), event])
+    for (const event of history) if (event.f === 'heard') heard.getOrInsert(event.value, []).push(event)
     for (const event of history) {
       if (event.f !== 'stopped') continue
       const { id, mostMs } = event.value as Stopped

@@ -77,9 +77,7 @@ export const inOrder: Checker = {
     const lastNotes = new Map<string, string>()
     const pairOf = (from: string, to: string): Pair => {
       const key = `${from} ${to}`
-      const pair = pairs.get(key) ?? new Pair()
-      pairs.set(key, pair)
-      return pair
+      return pairs.getOrInsertComputed(key, () => new Pair())
     }
     for (const [at, event] of history.entries()) {
       if (event.f === 'told') {

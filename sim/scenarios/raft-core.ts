@@ -48,7 +48,7 @@ async function walk(client: SimulatedClient, faults: WalkFaults): Promise<void> 
       group.settle()
       return null
     } catch (error) {
-      return error instanceof Error ? error.message : String(error)
+      return Error.isError(error) ? error.message : String(error)
     }
   })
 }

@@ -19,7 +19,7 @@ export const USAGE = `usage: npm run sim -- SCENARIO | FILE.ts [options]
   --mode M         explore (default): tasks due at one instant run in random order; fifo: in the order they became due
   --shrink SECONDS longest time to reduce a failure, default 60
   --out FOLDER     where failures are written, default sim-failures of this project
-  --nodes LIST     for determinism: releases of Node, which npx fetches, default 20,22,24; or none
+  --nodes LIST     for determinism: other releases of Node, which npx fetches, such as 27
   --json           one JSON object in place of the text
 
 status: 0 no violations, 1 safety, 2 wrong usage, 3 liveness, 4 crash, 5 nondeterminism, 70 the command itself failed,
@@ -38,7 +38,7 @@ const FLAGS: ReadonlySet<string> = new Set(['json', 'help'])
 
 const FORMS: ReadonlyMap<string, Form> = new Map([
   ...SIMULATION_FORMS,
-  ['nodes', [/^(?:none|\d+(?:,\d+)*)$/, 'releases of Node, such as 20,22,24, or none']],
+  ['nodes', [/^\d+(?:,\d+)*$/, 'releases of Node, such as 26,27']],
   ['help', [/^$/, 'given without a value']],
 ])
 
@@ -61,7 +61,7 @@ export function parseArguments(args: readonly string[]): Arguments {
   return {
     ...simulationOptions(values),
     words,
-    releases: (values.get('nodes') ?? '20,22,24').split(',').filter((release) => release !== 'none'),
+    releases: values.get('nodes')?.split(',') ?? [],
     help: values.has('help'),
   }
 }

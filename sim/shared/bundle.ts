@@ -47,8 +47,7 @@ ${start}(() => import(${JSON.stringify(path)}), ${JSON.stringify(constant)})`,
       bundle: true,
       format: 'esm',
       platform: 'node',
-      // The command `determinism` compares the hashes with those of older releases.
-      target: 'node20',
+      target: 'node26',
       sourcemap: true,
       conditions: ['@troupe/source'],
       // A scenario outside of this repository also imports its packages.
@@ -59,7 +58,7 @@ ${start}(() => import(${JSON.stringify(path)}), ${JSON.stringify(constant)})`,
     })
   } catch (error) {
     remove()
-    throw new UsageError(`${name} cannot be built: ${error instanceof Error ? error.message : String(error)}`)
+    throw new UsageError(`${name} cannot be built: ${Error.isError(error) ? error.message : String(error)}`)
   }
   return { file, remove }
 }

@@ -42,7 +42,7 @@ export function check(args: readonly string[], out: Out, from: string): number {
       out.error(escaped(error.message))
     else {
       // Not rethrown: Node would exit with 1, which is a verdict here.
-      out.error(error instanceof Error ? (error.stack ?? error.message) : error)
+      out.error(Error.isError(error) ? (error.stack ?? error.message) : error)
       return BROKEN
     }
     return STATUS.usage
@@ -70,5 +70,5 @@ function parsed(args: readonly string[]) {
 }
 
 function isSystemError(error: unknown): error is NodeJS.ErrnoException {
-  return error instanceof Error && 'syscall' in error
+  return Error.isError(error) && 'syscall' in error
 }

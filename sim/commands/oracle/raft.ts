@@ -67,7 +67,7 @@ function outputOf(block: Block, run: Run): string {
   try {
     return run(block)
   } catch (error) {
-    return `threw ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`
+    return `threw ${Error.isError(error) ? (error.stack ?? error.message) : String(error)}`
   }
 }
 

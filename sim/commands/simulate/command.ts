@@ -36,7 +36,7 @@ export async function main(args: readonly string[], printer: Printer): Promise<n
   } catch (error) {
     if (!(error instanceof UsageError)) {
       // Not rethrown: Node would exit with 1, which means a safety violation here.
-      printer.err(`${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`)
+      printer.err(`${Error.isError(error) ? (error.stack ?? error.message) : String(error)}\n`)
       return BROKEN
     }
     printer.err(`${error.message}\n\n${USAGE}\n`)

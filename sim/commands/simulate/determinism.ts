@@ -74,7 +74,7 @@ async function tried(file: string, place: Place, options: Arguments, first: read
   } catch (error) {
     return {
       status: BROKEN,
-      words: `${place.name}: not tried, ${error instanceof Error ? error.message : String(error)}`,
+      words: `${place.name}: not tried, ${Error.isError(error) ? error.message : String(error)}`,
     }
   }
 }

@@ -65,7 +65,7 @@ test('sim without arguments lists the scenarios with their descriptions', async 
 })
 
 slowTest('sim gives the same run for a seed in a new process and in a worker thread', async (t) => {
-  const { status, out } = await sim('determinism', forgetful, '--seeds', '2', '--jobs', '2', '--nodes', 'none')
+  const { status, out } = await sim('determinism', forgetful, '--seeds', '2', '--jobs', '2')
 
   t.is(status, 0)
   t.regex(out, /2 seeds of .*forgetful.* from 0: 2 different hashes\n/)

@@ -1,8 +1,10 @@
 /** A node with a keyspace and entities under a small memory budget. It runs the requests of its parent process, and ends with it. */
 import { createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { ByRange, entities, entity, keyspace, query, store } from '@troupe/data'
+import { entities, entity, keyspace, query, store } from '@troupe/data'
 import { webSocketTransport } from '@troupe/transport-ws'
+// The release that writes the folders for `--migration` lacks the class `ByRange`.
+import { byRange } from '../../../packages/data/src/rows/partition.ts'
 
 export interface NodeOptions {
   readonly name: string
@@ -30,7 +32,7 @@ const system = await createSystem({
   },
 })
 const data = store(system, { disk: nodeDisk(folder), memoryBytes: 1024 * 1024 })
-const rows = keyspace<string>(system, 'rows', { partition: new ByRange(), shards: 1 })
+const rows = keyspace<string>(system, 'rows', { partition: byRange(), shards: 1 })
 const account = entity(protocol<Account>('account'), (ctx) => {
   const state = ctx.state({ cents: 0, note: 'n'.repeat(1_500) })
   return { deposit: () => ++state.cents, balance: query(() => state.cents) }

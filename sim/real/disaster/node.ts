@@ -1,5 +1,5 @@
 /** A web server with entities, a queue and workflows. It knows nothing of backups: `startServer` reads `BACKUP_TO`. */
-import { createCipheriv, createHash } from 'node:crypto'
+import { createCipheriv, hash } from 'node:crypto'
 import { createServer } from 'node:http'
 import { protocol } from '@troupe/core'
 import { entities, entity, query, store } from '@troupe/data'
@@ -27,7 +27,7 @@ const ASK = { timeoutMs: 60_000 } as const
 
 /** The value with a number. It cannot be compressed. */
 function itemOf(number: number): Item {
-  const key = createHash('sha256').update(String(number)).digest()
+  const key = hash('sha256', String(number), 'buffer')
   const cipher = createCipheriv('aes-256-ctr', key, Buffer.alloc(16))
   return { number, value: new Uint8Array(cipher.update(Buffer.alloc(VALUE_BYTES))) }
 }

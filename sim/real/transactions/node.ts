@@ -15,7 +15,7 @@ export interface Commands {
   counts(): Promise<QueueStatus['counts']>
 }
 
-const { NAME, DATABASE_URL } = process.env
+const { NAME, DATABASE_URL, IS_RELEASED } = process.env
 const pool = new pg.Pool({ connectionString: DATABASE_URL, max: 5 })
 // A restart of the database fails the next query, and with it the attempt of a job.
 const own = new pg.Pool({ connectionString: DATABASE_URL, max: 2 }).on('error', () => {})
@@ -24,6 +24,7 @@ const system = await createSystem({
   name: NAME!,
   transport: webSocketTransport({ port: 0 }),
   membership: engine.membership,
+  ...(IS_RELEASED === 'yes' && { defaults: '0.5' }),
 })
 store(system, { engine })
 

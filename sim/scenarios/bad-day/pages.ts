@@ -31,8 +31,7 @@ export class Page {
 /** One operation of a page. */
 export async function usePage(client: SimulatedClient<ClientSystem>): Promise<void> {
   const day = client.outside(dayOf)
-  const page = day.pages.get(client.name) ?? new Page(client, day)
-  day.pages.set(client.name, page)
+  const page = day.pages.getOrInsertComputed(client.name, () => new Page(client, day))
   day.check(page.system === client.system, 'every client is up to date', `${client.name} had to be reloaded`)
   const add = (): Promise<void> => day.increment(page.key, (name) => page.counter.ask('add', name))
   await client.operation('add', { key: page.key }, add)

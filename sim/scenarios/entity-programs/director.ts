@@ -315,7 +315,7 @@ export class Director {
       subscription.isUnsubscribed = true
       unsubscribe()
     }
-    this.#unsubscribes.set(key, [...(this.#unsubscribes.get(key) ?? []), end])
+    this.#unsubscribes.getOrInsert(key, []).push(end)
   }
 
   /** The odd entities are read from a range of the sorted index, a page at a time. */

@@ -74,8 +74,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const site = node.outside(siteOf)
   site.hasEngine ??= node.random.below(3) === 0
   site.nodes.set(name, node)
-  const blocks = site.drives.get(name) ?? new Drive(() => site.nodes.get(name)!)
-  site.drives.set(name, blocks)
+  const blocks = site.drives.getOrInsertComputed(name, () => new Drive(() => site.nodes.get(name)!))
   node.disk.room = () => blocks.room()
   const engine = site.hasEngine ? faultyEngine(node, DURATION_MS - TIMEOUT_MS, TIMEOUT_MS, site.createEngine) : null
   const system = await node.createSystem({

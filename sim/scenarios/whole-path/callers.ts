@@ -43,11 +43,10 @@ export async function call(client: SimulatedClient): Promise<void> {
 }
 
 function callerOf(client: SimulatedClient): Caller {
-  if (!callers.has(client)) {
+  return callers.getOrInsertComputed(client, () => {
     const entrance = client.system.spawn(entranceOf(siteOf(client).terms, { eject: { baseMs: 1_000 } }))
-    callers.set(client, { entrance, startedAtMs: client.runtime.clock.now() })
-  }
-  return callers.get(client)!
+    return { entrance, startedAtMs: client.runtime.clock.now() }
+  })
 }
 
 async function read(client: SimulatedClient, { entrance }: Caller, keys: readonly string[]): Promise<void> {

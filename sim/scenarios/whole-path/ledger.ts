@@ -201,8 +201,7 @@ export class Ledger {
   }
 
   #writesOf(key: string): Write[] {
-    if (!this.#writes.has(key)) this.#writes.set(key, [{ ...newWrite(key, 0, 0), ended: 0, landed: 0 }])
-    return this.#writes.get(key)!
+    return this.#writes.getOrInsertComputed(key, () => [{ ...newWrite(key, 0, 0), ended: 0, landed: 0 }])
   }
 }
 

@@ -1,5 +1,5 @@
 /** A model of a Redis server, and of connections that keep their commands in order. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { Clock, Random } from '@troupe/core'
 import type { RedisClient } from '@troupe/strategies/caching/redis'
 import type { SimulatedNode } from '@troupe/testkit'
@@ -100,7 +100,7 @@ export class Redis {
       case 'SCAN':
         return this.#scan(rest)
       case 'EVAL':
-        this.#scripts.set(createHash('sha1').update(key).digest('hex'), key)
+        this.#scripts.set(hash('sha1', key), key)
         return this.#evaluate(key, rest)
       case 'EVALSHA':
         if (!this.#scripts.has(key)) throw new Error('NOSCRIPT No matching script. Please use EVAL.')

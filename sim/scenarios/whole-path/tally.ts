@@ -16,8 +16,7 @@ for (let seed = first; seed < first + count; seed++) {
   const { violations, nemesis, history } = await simulate({ scenario: wholePath, seed })
   if (count === 1) for (const event of [...nemesis, ...history]) console.log(JSON.stringify(event))
   for (const { name, message } of violations) {
-    if (!found.has(name)) found.set(name, { message, seeds: [] })
-    found.get(name)!.seeds.push(seed)
+    found.getOrInsert(name, { message, seeds: [] }).seeds.push(seed)
   }
 }
 for (const [name, { message, seeds }] of found) {

@@ -190,7 +190,7 @@ function join(node: SimulatedNode): void {
   const shared = node.outside(sharedOf)
   const perform = async ({ name, ms, rounds, isPoison }: Chore, round: number): Promise<void> => {
     const title = `round ${round} of ${name}`
-    shared.starts.set(title, [...(shared.starts.get(title) ?? []), processOf(node)])
+    shared.starts.getOrInsert(title, []).push(processOf(node))
     await new Promise<void>((resolve) => system.after(ms, resolve))
     if (isPoison && shared.hasBegun) {
       node.exit(`${name} is poison`)

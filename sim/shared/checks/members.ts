@@ -190,7 +190,7 @@ export const neverBothSides: Checker = {
       const other = downs.get(`${member} ${run}`)
       downs.set(`${run} ${member}`, event)
       if (run === member) continue
-      if (!decidedBy.has(member)) decidedBy.set(member, run)
+      decidedBy.getOrInsert(member, run)
       // A run that has crashed is rightly down.
       const isOver = (lastMs.get(member) ?? 0) < (event.at ?? 0)
       if (other !== undefined && !isOver) both.push([other, event])

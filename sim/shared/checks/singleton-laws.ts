@@ -130,7 +130,7 @@ export const nothingLost: Checker = {
       else if (f === 'ends') open.delete((value as Incarnation).run)
       else if (f === 'member-joined') {
         const { run, member } = value as MemberNote
-        met.set(run, (met.get(run) ?? new Set()).add(member))
+        met.getOrInsert(run, new Set()).add(member)
       } else if (f === 'leaving') leaving.add(value as string)
       else if (f === 'left') {
         const others = [...(met.get(value as string) ?? [])]

@@ -137,8 +137,6 @@ export class SystemWire {
 
   #way(from: string, to: string): Direction {
     const key = `${from} ${to}`
-    const way = this.#ways.get(key) ?? new Direction()
-    this.#ways.set(key, way)
-    return way
+    return this.#ways.getOrInsertComputed(key, () => new Direction())
   }
 }

@@ -103,8 +103,7 @@ interface Heights {
 const witnesses = new WeakMap<SimulatedCluster, Witness>()
 
 function witnessOf(cluster: SimulatedCluster): Witness {
-  if (!witnesses.has(cluster)) witnesses.set(cluster, new Witness(cluster))
-  return witnesses.get(cluster)!
+  return witnesses.getOrInsertComputed(cluster, () => new Witness(cluster))
 }
 
 class Witness {
@@ -203,7 +202,7 @@ class Witness {
       const needed = Math.min(old?.revisions.get(shard) ?? 0, Math.max(...revisions))
       const isAlone = needed > 0 && revisions.filter((revision) => revision >= needed).length < 2
       if (!isAlone) this.#aloneSinceMs.delete(shard)
-      else if (!this.#aloneSinceMs.has(shard)) this.#aloneSinceMs.set(shard, nowMs)
+      else this.#aloneSinceMs.getOrInsert(shard, nowMs)
     }
     return [...this.#aloneSinceMs].find(([shard, sinceMs]) => all.has(shard) && nowMs - sinceMs >= SAMPLE_MS)?.[0]
   }
@@ -252,7 +251,7 @@ function revisionsOf(systems: readonly ActorSystem[]): ReadonlyMap<string, reado
     for (const [name, { options, map }] of system.extension(localData).keyspaces)
       for (const [number, revision] of options.replicate.revisionOf === undefined ? options.revisions.latest : []) {
         const shard = `shard ${number} of ${name} (${map()?.id})`
-        if (map()?.shards.some((one) => one.number === number)) all.set(shard, [...(all.get(shard) ?? []), revision])
+        if (map()?.shards.some((one) => one.number === number)) all.getOrInsert(shard, []).push(revision)
       }
   return all
 }

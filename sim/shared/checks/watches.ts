@@ -141,8 +141,7 @@ export class Watches {
     const { uid: run, peer } = note
     this.#lostMs.delete(linkOf(note))
     if (this.isDown(run, peer)) return 'a run is connected again after it was declared down'
-    const met = this.#met.get(run) ?? new Set()
-    this.#met.set(run, met)
+    const met = this.#met.getOrInsertComputed(run, () => new Set())
     for (const other of met) {
       if (
         other !== peer &&

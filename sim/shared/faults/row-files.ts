@@ -53,8 +53,7 @@ export function rowFilesOf(node: SimulatedNode, system: ActorSystem): { readonly
   const run = node.outside(newRun)
   run.hasFiles ??= dice.below(2) === 0
   if (!run.hasFiles) return {}
-  const machine = run.machines.get(node.name) ?? { rows: new SimulatedRows(), earlier: [] }
-  run.machines.set(node.name, machine)
+  const machine = run.machines.getOrInsertComputed(node.name, () => ({ rows: new SimulatedRows(), earlier: [] }))
   const { rows } = machine
   if (!run.isHealed) harm(machine, [...run.machines.values()], dice)
   if (dice.below(12) === 0) return { rows: 'memory' }

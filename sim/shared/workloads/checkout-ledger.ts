@@ -85,8 +85,8 @@ export class Ledger {
   saw(run: RunRecord, seen: Seen): void {
     for (const [name, receipt] of Object.entries(seen)) {
       this.#check(receipt.name.startsWith(name), 'W6', run, `got the result of ${receipt.name} for ${name}`)
-      if (!run.tokens.has(name)) run.tokens.set(name, receipt.token)
-      this.#check(run.isRetried || run.tokens.get(name) === receipt.token, 'W3', run, `saw two results of ${name}`)
+      const first = run.tokens.getOrInsert(name, receipt.token)
+      this.#check(run.isRetried || first === receipt.token, 'W3', run, `saw two results of ${name}`)
     }
   }
 
@@ -114,8 +114,7 @@ export class Ledger {
 
   /** A run has reached the renamed step. @param isStrict whether this code knows only this name of the step */
   charged(key: string, name: string, isStrict: boolean): void {
-    const names = this.#chargeNames.get(key) ?? new Set<string>()
-    this.#chargeNames.set(key, names.add(name))
+    const names = this.#chargeNames.getOrInsert(key, new Set()).add(name)
     if (isStrict && names.size > 1) this.blocked.add(key)
   }
 

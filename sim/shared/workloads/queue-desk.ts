@@ -290,7 +290,7 @@ export async function auditQueue(cluster: SimulatedCluster): Promise<void> {
       if (result != null) return result
       await cluster.sleep(500)
     }
-    throw new Error(`the queue does not drain: ${last instanceof Error ? last.message : JSON.stringify(last)}`)
+    throw new Error(`the queue does not drain: ${Error.isError(last) ? last.message : JSON.stringify(last)}`)
   }
   const drained = async (tasks: Queue<Task>) => {
     await tasks.unschedule('tick')

@@ -33,9 +33,7 @@ export async function startSum(node: SimulatedNode, options: Omit<RaftOptions, '
 const clients = new WeakMap<ActorSystem, Ref<SumClient>>()
 
 function clientOn(system: ActorSystem): Ref<SumClient> {
-  const ref = clients.get(system) ?? system.spawn(raftClient(Sum))
-  clients.set(system, ref)
-  return ref
+  return clients.getOrInsertComputed(system, () => system.spawn(raftClient(Sum)))
 }
 
 /** An addition of 1, padded so that its entry spans several disk sectors, which a crash may tear. */

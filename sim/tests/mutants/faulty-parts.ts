@@ -121,9 +121,7 @@ export function faultySupervision(change: (supervision: Supervision) => () => Su
   // Siblings form a cohort if they share one `Supervision` object, so each object gets one faulty copy.
   const known = new WeakMap<Supervision, Supervision>()
   const faulty = (sound: Supervision): Supervision => {
-    const before = known.get(sound) ?? { ...sound, supervise: change(sound) }
-    known.set(sound, before)
-    return before
+    return known.getOrInsertComputed(sound, () => ({ ...sound, supervise: change(sound) }))
   }
   return {
     spawnOptions: (options): AnySpawnOptions =>

@@ -20,7 +20,7 @@ function text(value: unknown, depth: number): string {
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '0' : String(value)
   if (depth > MAX_DEPTH) throw new HistoryError(`a value is circular, or nested deeper than ${MAX_DEPTH}`)
   if (value instanceof Date) return `date[${value.getTime()}]`
-  if (value instanceof Error) return `error[${JSON.stringify([value.name, value.message])}]`
+  if (Error.isError(value)) return `error[${JSON.stringify([value.name, value.message])}]`
   const inner = (member: unknown): string => text(member, depth + 1)
   if (Array.isArray(value)) return `[${value.map(inner).join()}]`
   if (value instanceof Map) return `map${sorted([...value].map(inner))}`

@@ -74,8 +74,11 @@ class Collection {
 
   #follow(operation: Operation): void {
     const { process, f, outcome, input } = operation
-    const session = this.#sessions.get(process) ?? { acknowledged: [], seen: [], seenValues: new Set() }
-    this.#sessions.set(process, session)
+    const session = this.#sessions.getOrInsertComputed(process, () => ({
+      acknowledged: [],
+      seen: [],
+      seenValues: new Set(),
+    }))
     const step = {
       operation,
       session,

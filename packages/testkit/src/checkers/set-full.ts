@@ -113,8 +113,7 @@ function follow(history: readonly HistoryEvent[]): {
       throw new HistoryError(`a grow-only set supports add and read, not ${operation.f}`)
     else if (operation.outcome !== 'refused') {
       const value = canonical(operation.input)
-      const element = elements.get(value) ?? unknown(operation)
-      elements.set(value, element)
+      const element = elements.getOrInsertComputed(value, () => unknown(operation))
       if (operation.outcome === 'ok') markKnown(element, operation)
     }
   }

@@ -59,8 +59,7 @@ function firstBroken(
     if (!isVersion(given) || Number.isNaN(given))
       throw new HistoryError(`a version must be a number or null, not ${String(given)}`)
     const version = asWritten(given)
-    const seen = sessions.get(operation.process) ?? { read: null, written: null }
-    sessions.set(operation.process, seen)
+    const seen = sessions.getOrInsertComputed(operation.process, () => ({ read: null, written: null }))
     const isRead = operation.f === 'read'
     const rules: readonly (readonly [SessionGuarantee, Seen['read'], string])[] = isRead
       ? [

@@ -72,12 +72,9 @@ export class Instance<App> {
         await turn()
       }
     }
-    let abort: (error: Error) => void
-    const answer = new Promise<T>((resolve, reject) => {
-      abort = reject
-      this.#calls.add(abort)
-      run().then(resolve, reject)
-    })
+    const { promise: answer, resolve, reject: abort } = Promise.withResolvers<T>()
+    this.#calls.add(abort)
+    run().then(resolve, abort)
     this.#world.at(this.#world.nowMs + timeoutMs, () => {
       if (this.#calls.has(abort)) abort(platformError('no-answer', `no answer within ${timeoutMs} ms of virtual time`))
     })
@@ -93,10 +90,10 @@ export class Instance<App> {
   }
 
   #drain(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onDrained = resolve
-      if (this.#calls.size === 0) resolve()
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#onDrained = resolve
+    if (this.#calls.size === 0) resolve()
+    return promise
   }
 }
 

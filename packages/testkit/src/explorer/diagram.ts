@@ -119,12 +119,7 @@ class Lanes {
   }
 
   of(name: string): number {
-    let index = this.#index.get(name)
-    if (index === undefined) {
-      index = this.names.push(name) - 1
-      this.#index.set(name, index)
-    }
-    return index
+    return this.#index.getOrInsertComputed(name, () => this.names.push(name) - 1)
   }
 
   /** Operations of a process are drawn on the lane of the node it runs on. */

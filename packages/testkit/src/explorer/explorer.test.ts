@@ -928,10 +928,10 @@ class Browser {
   }
 
   element(id: string): Element {
-    const found =
-      this.#elements.get(id) ?? new Element(this.#canvas, id === 'canvas' ? new Element(this.#canvas) : null)
-    this.#elements.set(id, found)
-    return found
+    return this.#elements.getOrInsertComputed(
+      id,
+      () => new Element(this.#canvas, id === 'canvas' ? new Element(this.#canvas) : null),
+    )
   }
 
   /** Runs pending animation frames. */

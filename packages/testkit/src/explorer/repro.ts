@@ -52,7 +52,7 @@ export function parseRepro(text: string): Repro {
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw new ReproFormatError(cause instanceof Error ? cause.message : String(cause), { cause })
+    throw new ReproFormatError(Error.isError(cause) ? cause.message : String(cause), { cause })
   }
   checkRepro(value)
   return value

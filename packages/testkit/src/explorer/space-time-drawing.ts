@@ -70,12 +70,7 @@ function drawLanes() {
 
 function drawMessages() {
   const seen = messages.filter(inView)
-  const groups = new Map()
-  for (const message of seen) {
-    const colour = colourOf(message)
-    if (!groups.has(colour)) groups.set(colour, [])
-    groups.get(colour).push(message)
-  }
+  const groups = Map.groupBy(seen, colourOf)
   g.lineWidth = 1
   for (const [colour, group] of groups) {
     g.strokeStyle = colour

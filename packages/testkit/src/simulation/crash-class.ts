@@ -13,7 +13,7 @@ const NOT_OWN = /^(?:node:|<anonymous>$|native$)|[/\\]testkit[/\\](?:src|dist)[/
  * @param what how the error surfaced, such as `uncaught-exception`
  */
 export function crashClass(what: string, error: unknown): string {
-  if (!(error instanceof Error)) return `${what}: ${typeof error}`
+  if (!Error.isError(error)) return `${what}: ${typeof error}`
   const code: unknown = Reflect.get(error, 'code')
   const origin = typeof code === 'string' && code !== '' ? ` ${code}` : originOf(error)
   return `${what}: ${error.name}${origin}`
@@ -33,5 +33,5 @@ function originOf({ stack }: Error): string {
 
 /** Returns the text of an error for a message: its stack, if it has one. */
 export function stackOf(error: unknown): string {
-  return error instanceof Error ? (error.stack ?? error.message) : String(error)
+  return Error.isError(error) ? (error.stack ?? error.message) : String(error)
 }

@@ -177,8 +177,7 @@ export class Machine {
     if (this.#stopping !== null) return this.#stopping.ended
     if (process === null || stop === null) return Promise.resolve(this.crash())
     const { loop } = this.#context
-    let end = (): void => {}
-    const ended = new Promise<void>((resolve) => (end = resolve))
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>()
     this.#stopping = { ended, end }
     this.#note('log', 'stops gracefully')
     loop.at(process, loop.nowUs, () => void stop().then(() => this.process === process && this.crash()))
@@ -215,7 +214,7 @@ export class Machine {
     const bare = simulatedRuntime(loop, process, random, explores)
     const disk = this.disk.mount(bare.scheduler)
     const log: LogSink = (level, path, message, data) => {
-      const more = data instanceof Error ? `: ${data.message}` : ''
+      const more = Error.isError(data) ? `: ${data.message}` : ''
       this.#note('log', `${level} ${path} ${message}${more}`)
     }
     const onTerminate = new Set<(name: string) => Promise<number>>()

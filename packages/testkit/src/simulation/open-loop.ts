@@ -117,5 +117,5 @@ export class OpenLoop {
 /** The key under which a report counts an error. */
 export function causeOf(error: unknown): string {
   if (error instanceof AskError) return error.reason
-  return error instanceof Error ? error.name : typeof error
+  return Error.isError(error) ? error.name : typeof error
 }

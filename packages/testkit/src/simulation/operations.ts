@@ -101,6 +101,6 @@ function isNotSent(error: unknown): boolean {
 
 /** Returns the reason of an error. Never empty, as a `fail` without a reason would count as a regular answer. */
 function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error) || 'rejected'
+  if (!Error.isError(error)) return String(error) || 'rejected'
   return error.message || error.name || 'rejected'
 }

@@ -127,8 +127,7 @@ export class Simulation {
   async #foreignFolders(): Promise<ReadonlyMap<string, Files>> {
     const scenario = this.#scenario
     const nodes = this.#nodes.length
-    const bySize = foreignFolders.get(scenario) ?? new Map<number, ReadonlyMap<string, Files>>()
-    foreignFolders.set(scenario, bySize)
+    const bySize = foreignFolders.getOrInsertComputed(scenario, () => new Map())
     if (!bySize.has(nodes)) {
       const other = new Simulation({ scenario, nodes, seed: 'another cluster', durationMs: FOREIGN_MS, nemesis: [] })
       await other.#runWithFaults()

@@ -177,9 +177,7 @@ export class Trace {
 
   #wordsOf(link: number, from: string): FrameWords {
     const side = `${link} ${from}`
-    const words = this.#words.get(side) ?? new FrameWords()
-    this.#words.set(side, words)
-    return words
+    return this.#words.getOrInsertComputed(side, () => new FrameWords())
   }
 
   #bytes(bytes: Uint8Array): void {

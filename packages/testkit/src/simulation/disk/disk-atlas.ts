@@ -52,9 +52,7 @@ export class DiskAtlas {
     for (const unit of units) if (this.#others(node, unit) >= this.#maxDamaged) return false
     for (const page of pages) {
       const unit = this.#unitOf(file, page)
-      const byNode = this.#damaged.get(unit) ?? new Map<string, Set<string>>()
-      const damaged = byNode.get(node) ?? new Set<string>()
-      this.#damaged.set(unit, byNode.set(node, damaged.add(`${file}/${page}`)))
+      this.#damaged.getOrInsert(unit, new Map()).getOrInsert(node, new Set()).add(`${file}/${page}`)
     }
     return true
   }

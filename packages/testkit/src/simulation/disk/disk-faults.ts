@@ -35,9 +35,7 @@ export class DiskFaults {
 
   /** Returns the random stream of a purpose. */
   stream(purpose: string): Random {
-    const stream = this.#streams.get(purpose) ?? this.#random.stream(purpose)
-    this.#streams.set(purpose, stream)
-    return stream
+    return this.#streams.getOrInsertComputed(purpose, () => this.#random.stream(purpose))
   }
 
   /** @param sizeBytes bytes transferred */
@@ -164,7 +162,7 @@ export class DiskFaults {
     if (this.#atlas === null) return true
     if (!this.#atlas.claim(this.#node, file.name, pages)) return false
     const byPage = damageOf(damage, file)
-    for (const page of pages) byPage.set(page, (byPage.get(page) ?? new Set()).add(file.name))
+    for (const page of pages) byPage.getOrInsert(page, new Set()).add(file.name)
     return true
   }
 
@@ -183,7 +181,5 @@ export class DiskFaults {
 }
 
 function damageOf(damage: Map<StoredFile, Damage>, file: StoredFile): Damage {
-  const byPage = damage.get(file) ?? new Map<number, Set<string>>()
-  damage.set(file, byPage)
-  return byPage
+  return damage.getOrInsertComputed(file, () => new Map())
 }
