@@ -113,7 +113,8 @@ test.serial('a drill excuses a repeated step only if it has outlasted the timeou
       meter.load('price')
       node.system.onStop('before-stop', 'wait', () => sleep(node, stopMs), { timeoutMs: 60_000 })
     }
-    return drill('rolling-restart', cluster({ onStart }))
+    // A step counts as timed out if it is repeated only after the timeout, so the restart must be quicker than that.
+    return drill('rolling-restart', cluster({ onStart, restartMs: 3_000 }))
   }
   const outlasted = await restart(10_000, 300_000)
   t.like(outlasted, { repeatedSteps: 3, repeatedLoads: 3 })

@@ -20,6 +20,7 @@ import {
   InvalidOptionError,
   protocol,
   type Supervision,
+  stopOnFailure,
   UnknownOptionError,
 } from '@troupe/core'
 import { nodeOptions } from '@troupe/test-tools/node-options'
@@ -107,12 +108,12 @@ slowTest(
       })
       return (await simulate({ scenario: fuzzed(trusting, { messages: ['pay'] }), seed: 1 })).violations
     }
-    for (const supervise of [undefined, alwaysRestart]) {
+    for (const supervise of [stopOnFailure, alwaysRestart]) {
       const [violation] = await paid(supervise)
       t.like(violation, { kind: 'crash', node: 'n1' })
       t.regex(messageOf(violation), /^TypeError: .*amount/)
     }
-    t.deepEqual(await paid(alwaysResume), [])
+    for (const supervise of [undefined, alwaysResume]) t.deepEqual(await paid(supervise), [])
   },
 )
 
