@@ -13,8 +13,8 @@ import { Asynchronous, Majority, PrimaryBackup, Synchronous } from '@troupe/stra
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'] as const
 export const DURATION_MS = 8_000
-/** The smallest limit that a node may announce. A large state is then cheap. */
-export const MESSAGE_BYTES: number = 256 * 1024
+/** A low limit makes a large state cheap. It must exceed the 512 KiB of a chunk of a group's backup. */
+export const MESSAGE_BYTES: number = 576 * 1024
 
 export const BALANCING = {
   'round-robin': () => new balancing.RoundRobin(),
