@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -26,7 +26,7 @@ interface Kept {
  */
 export async function cachedBuild(dir: string, options: BuildOptions): Promise<void> {
   const key = JSON.stringify([dirname(dir), options]).replaceAll(dir, '')
-  const place = join(CACHE, `${createHash('sha1').update(key).digest('hex')}.json`)
+  const place = join(CACHE, `${hash('sha1', key)}.json`)
   const kept = read(place)
   if (kept !== null) {
     for (const [path, text] of Object.entries(kept.files)) writeFileSync(join(dir, path), text)
@@ -72,7 +72,7 @@ function whatResolves(): string[] {
 }
 
 function hashOf(sources: readonly string[]): string {
-  const hash = createHash('sha1')
-  for (const path of sources) hash.update(`\n${path}\n`).update(readFileSync(join(root, path)))
-  return hash.digest('hex')
+  const digest = createHash('sha1')
+  for (const path of sources) digest.update(`\n${path}\n`).update(readFileSync(join(root, path)))
+  return digest.digest('hex')
 }

@@ -171,13 +171,7 @@ function reachedFrom(graph, root) {
 }
 
 function groupBy(items, keyOf) {
-  const groups = new Map()
-  for (const item of items) {
-    const key = keyOf(item)
-    if (!groups.has(key)) groups.set(key, [])
-    groups.get(key).push(item)
-  }
-  return [...groups.values()]
+  return [...Map.groupBy(items, keyOf).values()]
 }
 
 function inDist(target) {

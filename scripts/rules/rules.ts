@@ -218,8 +218,7 @@ function directoryCycles(sources: readonly Source[]): string[] {
   const imports = new Map<string, Map<string, string>>()
   for (const source of sources) {
     const from = posix.dirname(source.path)
-    const targets = imports.get(from) ?? new Map<string, string>()
-    imports.set(from, targets)
+    const targets = imports.getOrInsert(from, new Map())
     for (const { specifier, line } of source.imports) {
       const to = posix.dirname(resolve(source, specifier))
       if (specifier.startsWith('.') && to !== from && !targets.has(to))

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { files } from './files.ts'
 
 /** A file of the dashboard. */
@@ -20,7 +20,7 @@ const ADD_SLASH = String.raw`if (!/\/(index\.html)?$/.test(location.pathname)) l
 /** The pages load only their own files, and no other page can show them in a frame. */
 export const POLICY: string = [
   "default-src 'self'",
-  `script-src 'self' 'sha256-${createHash('sha256').update(ADD_SLASH).digest('base64')}'`,
+  `script-src 'self' 'sha256-${hash('sha256', ADD_SLASH, 'base64')}'`,
   "frame-ancestors 'none'",
 ].join('; ')
 

@@ -54,7 +54,7 @@ export interface ConsoleOptions {
 }
 
 /** An HTTP server that shows a cluster. */
-export interface Console {
+export interface Console extends AsyncDisposable {
   /** As `http://127.0.0.1:9090`. */
   readonly url: string
   /** Closes the console before its system stops. */
@@ -129,16 +129,13 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
     server.once('error', reject)
     server.listen(port, host, resolve)
   })
-  const close = (): Promise<void> => closed(server)
   // Kubernetes asks until the end whether this node is ready.
-  const forget = system.onStop('connections-closed', 'console', close)
-  return {
-    url: urlOf(server.address() as AddressInfo),
-    close() {
-      forget()
-      return close()
-    },
+  const forget = system.onStop('connections-closed', 'console', () => closed(server))
+  const close = (): Promise<void> => {
+    forget()
+    return closed(server)
   }
+  return { url: urlOf(server.address() as AddressInfo), close, [Symbol.asyncDispose]: close }
 }
 
 /** Shows this node in the consoles of other nodes, without one of its own. */

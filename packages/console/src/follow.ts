@@ -146,9 +146,8 @@ class Records {
     for (const [node, { steps, offsetMs }] of this.#nodes) {
       for (const step of steps) {
         if (step.label !== undefined) labels.set(node + step.actor, step.label)
-        const message = found.get(step.message) ?? {}
+        const message = found.getOrInsert(step.message, {})
         message[step.what] = { ...step, node, atMs: step.atMs + offsetMs }
-        found.set(step.message, message)
       }
     }
     const sent = [...found.values()].flatMap(({ sent, ...rest }) => (sent === undefined ? [] : [{ sent, ...rest }]))

@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import type { CheckResult, ReadinessCheck } from '@troupe/core/hooks/internal'
+import { explainedReadinessOf } from '@troupe/core/hooks/internal'
 import { internalsOf, readinessOf } from '@troupe/core/internal'
 import type { KeyspaceView } from '@troupe/data/internal'
 import { causesOf, lacksNodes } from './health/refused-certificates.ts'
@@ -14,7 +15,7 @@ export function checkReadiness(
   // A refusal only explains a failed check: the bad certificate of one node must not take the others out of service.
   const refusal = causesOf('this node', internalsOf(system).certificateRefusals).join('; ')
   if (refusal === '') return readinessOf(system, checks)
-  return readinessOf(system, checks, (reason, kind, view) => {
+  return explainedReadinessOf(system, checks, (reason, kind, view) => {
     if (kind === 'member') return `${reason}; ${refusal}`
     const keyspace = kind === 'keyspace' ? (view as KeyspaceView) : null
     if (keyspace === null || !lacksNodes(keyspace)) return reason

@@ -129,6 +129,7 @@ export type { DropReason, HandlingResult, InterceptedMessage, Interceptor } from
 export type { Member, MemberEvent, MemberEventType, MemberInfo, MemberState } from './system/members.ts'
 export type { MessagePassing } from './system/message-hooks.ts'
 export { type OpenTelemetryApi, traceWith } from './system/open-telemetry.ts'
+export { type CheckResult, type ReadinessCheck, readinessOf } from './system/readiness.ts'
 export type { ReadyOptions } from './system/ready.ts'
 export type { SystemStats } from './system/reports.ts'
 export { type SharedSystemOptions, sharedSystem } from './system/shared-system.ts'

@@ -52,8 +52,7 @@ export class HostNames {
   }
 
   #nameOf(key: string): Name {
-    const name = this.#names.get(key) ?? { last: null, waiting: null }
-    this.#names.set(key, name)
+    const name = this.#names.getOrInsert(key, { last: null, waiting: null })
     if (this.#names.size > MAX_NAMES) this.#names.delete(this.#names.keys().next().value!)
     return name
   }

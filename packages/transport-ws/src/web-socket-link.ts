@@ -217,7 +217,7 @@ interface Ending {
   readonly reason: string
 }
 
-/** A message up to this size fits into Node's pool of buffers. */
+/** A message up to this size is copied behind its head, into Node's pool of Buffers. */
 const MAX_COPIED_BYTES = 4_000
 
 const BINARY = { binary: true }

@@ -2,7 +2,7 @@
 // replaced under a new name, and they shrink to three. Like a platform, the driver uses only signals and `/readyz`. No client retries.
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
-import { createHash, randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { chmodSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
@@ -296,7 +296,7 @@ async function until(what, holds) {
 }
 
 function hashOf(value) {
-  return createHash('sha1').update(value).digest('base64')
+  return hash('sha1', value, 'base64')
 }
 
 function say(line) {

@@ -1062,7 +1062,7 @@ test('a period of 0 is one of 1 ms, and a delay that is no number is refused', a
   await runtime.advance(10)
 
   t.is(ticks, 10)
-  t.like(events, [{ type: 'actor-failed', directive: 'stop' }])
+  t.like(events, [{ type: 'actor-failed', directive: 'restart', error: { code: 'INVALID_OPTION' } }])
 })
 
 nodeTest('a context names the wrong argument when it gets a function in place of a message', async (t) => {

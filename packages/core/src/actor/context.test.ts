@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import { InvalidOptionError, LinkedActorError, StaleContextError } from '../errors.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
-import { oneForOne } from '../supervision/strategies.ts'
+import { oneForOne, stopOnFailure } from '../supervision/strategies.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { createSystem, refusal, timePasses, world } from '../testing/world.ts'
@@ -513,15 +513,20 @@ interface Partner {
 }
 const Partner: Protocol<Partner> = protocol('partner')
 
-const partner = actor(Partner, (context) => ({
-  link: (ref) => context.link(ref),
-  unlink: (ref) => context.unlink(ref),
-  fail: () => {
-    throw new Error('boom')
-  },
-  hang: () => new Promise<void>(() => {}),
-  ping: () => 'pong',
-}))
+/** A link passes on only the end of an actor. */
+const partner = actor(
+  Partner,
+  (context) => ({
+    link: (ref) => context.link(ref),
+    unlink: (ref) => context.unlink(ref),
+    fail: () => {
+      throw new Error('boom')
+    },
+    hang: () => new Promise<void>(() => {}),
+    ping: () => 'pong',
+  }),
+  { supervise: stopOnFailure },
+)
 const AT_ONCE = { minMs: 0, maxMs: 0 } as const
 const restarted = oneForOne({ backoff: AT_ONCE })
 
@@ -561,6 +566,7 @@ test('a link to an actor that has not started fails it once it has', async (t) =
         throw new Error('boom')
       },
     })),
+    { supervise: stopOnFailure },
   )
 
   ref.tell('begin')
@@ -905,3 +911,20 @@ async function family(): Promise<Family> {
     })
   return { runtime, system, events, log, boss }
 }
+
+test('by default a failed request does not reach a linked actor, and the end of a linked actor restarts it', async (t) => {
+  const { runtime, system, events } = await world()
+  const plain = actor(Partner, partner.setup)
+  const [a, b] = [system.spawn(plain, { name: 'a' }), system.spawn(partner, { name: 'b' })]
+  await a.ask('link', b)
+
+  a.tell('fail')
+  await runtime.settle()
+  b.tell('fail')
+  await runtime.settle()
+
+  t.deepEqual(
+    events.flatMap((event) => (event.type === 'actor-failed' ? [`${event.path} ${event.directive}`] : [])),
+    ['/user/a resume', '/user/b stop', '/user/a restart'],
+  )
+})

@@ -5,7 +5,7 @@ import test from 'ava'
 import { ActorFailedError, ReplyError } from '../errors.ts'
 import { alwaysResume, oneForOne } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
-import { isPage, nodeTest, refusal, timePasses, watchEnds, world } from '../testing/world.ts'
+import { isPage, refusal, timePasses, watchEnds, world } from '../testing/world.ts'
 import { actor } from './actor.ts'
 import type { Context } from './context.ts'
 import { protocol } from './protocol.ts'
@@ -559,22 +559,101 @@ test('1,000 asks with one signal add one listener, which goes with the last of t
   t.is(getEventListeners(signal, 'abort').length, 0)
 })
 
-nodeTest('a watched actor whose handler hangs after ctx.stop() is killed only with defaults 0.5 (law 9)', async (t) => {
+test('a watched actor whose handler hangs after ctx.stop() is killed after its stop timeout (law 9)', async (t) => {
   const quitter = actor('quitter', (ctx) => ({
     quit: () => {
       ctx.stop()
       return new Promise(() => {})
     },
   }))
-  for (const [defaults, kills] of [
-    ['0.4', 0],
-    ['0.5', 1],
-  ] as const) {
-    const { runtime, system, events } = await world({ defaults })
-    const ref = system.spawn(quitter, { stopTimeoutMs: 50 })
-    await watchEnds(system).watch(ref)
-    ref.tell('quit')
-    await runtime.advance(60)
-    t.is(events.filter(({ type }) => type === 'actor-killed').length, kills)
-  }
+  const { runtime, system, events } = await world()
+  const ref = system.spawn(quitter, { stopTimeoutMs: 50 })
+  await watchEnds(system).watch(ref)
+  ref.tell('quit')
+  await runtime.advance(60)
+
+  t.is(events.filter(({ type }) => type === 'actor-killed').length, 1)
+})
+
+// The default supervision
+
+const fails = (): never => {
+  throw new RangeError('boom')
+}
+const FAILING_WORK = {
+  'its handler': () => fails(),
+  'its handler, after an await': async () => fails(await null),
+  'a pipe': (ctx) => ctx.pipe(Promise.reject(new RangeError('boom')), 'got'),
+  'a task': (ctx) => ctx.task(async () => fails()),
+  'the handler of a piped result': (ctx) => ctx.pipe(Promise.resolve(fails), 'got'),
+  'a pipe that the handler of a piped result starts': (ctx) =>
+    ctx.pipe(
+      Promise.resolve(() => ctx.pipe(Promise.reject(new RangeError('boom')), 'got')),
+      'got',
+    ),
+}
+
+for (const [what, work] of Object.entries(FAILING_WORK))
+  test(`a deferred reply fails with ${what}, and the actor keeps its state and its other replies (law 4)`, async (t) => {
+    const { runtime, system } = await world()
+    const ref = system.spawn(
+      actor('desk', (ctx) => {
+        const waiting = []
+        return {
+          wait: () => waiting[waiting.push(ctx.reply()) - 1],
+          work: () => {
+            const reply = ctx.reply()
+            return work(ctx) ?? reply
+          },
+          got: (next) => next(),
+          release: () => waiting.map((reply) => reply.resolve('released')).length,
+        }
+      }),
+    )
+    const other = ref.ask('wait')
+    const failing = refusal(t, ref.ask('work'))
+    await runtime.advance(5_000 - 1)
+
+    t.is(await ref.ask('release'), 1)
+    await runtime.advance(1)
+    t.like(await failing, { outcome: 'failed', reason: 'handler', cause: { causeName: 'RangeError' } })
+    t.is(await other, 'released')
+  })
+
+test('an actor keeps its state after a failed tick, and restarts after a failed setup', async (t) => {
+  const { runtime, system } = await world()
+  let setups = 0
+  const ref = system.spawn(
+    actor('ticker', (ctx) => {
+      if (++setups === 1) fails()
+      let ticks = 0
+      ctx.every(1_000, 'tick')
+      return { tick: () => fails(ticks++), ticks: () => ticks }
+    }),
+  )
+  await runtime.advance(3_500)
+
+  t.deepEqual([setups, await ref.ask('ticks')], [2, 3])
+})
+
+test('ctx.ask after an await does not get the deadline of another pending handler', async (t) => {
+  const { runtime, system } = await world()
+  const clock = system.spawn(actor('clock', (ctx) => ({ left: () => ctx.remainingMs })))
+  const ref = system.spawn(
+    actor(
+      'front',
+      (ctx) => ({
+        hurry: () => ctx.sleep(90),
+        peek: async () => {
+          await ctx.sleep(10)
+          return ctx.ask(clock, 'left')
+        },
+      }),
+      { interleave: ['peek'] },
+    ),
+  )
+  const answers = Promise.all([ref.ask('hurry', undefined, { timeoutMs: 100 }), ref.ask('peek')])
+  await runtime.advance(100)
+
+  t.is((await answers)[1], 5_000)
 })

@@ -1,6 +1,5 @@
-import { equalInConstantTime } from '../codec/hmac.ts'
 import { InvalidOptionError, MalformedFrameError, toError } from '../errors.ts'
-import { MIN_SECRET_BYTES, proofOf } from '../remoting/handshake/proofs.ts'
+import { equalInConstantTime, MIN_SECRET_BYTES, proofOf } from '../remoting/handshake/proofs.ts'
 import { DialError, RefusedError } from '../transport/link-errors.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Page } from './page.ts'

@@ -14,6 +14,7 @@ import {
   protocol,
   type Ref,
   ReplyError,
+  stopOnFailure,
   tellAll,
   UnknownOptionError,
 } from '@troupe/core'
@@ -897,7 +898,7 @@ test('a consumer ends with its target, and producers take another', async (t) =>
     }
     const target = shopAt.system.spawn(
       actor(Shop, () => ({ order })),
-      { name },
+      { name, supervise: stopOnFailure },
     )
     shopAt.system.register(
       Orders,
@@ -1025,7 +1026,7 @@ test('output of an actor on another node is observed in order, and completes whe
 test('an observer on another node gets the reason of the end: the output, the actor or the node', async (t) => {
   const world = new World()
   const [a, b] = await world.pair({ disconnectGraceMs: 2_000 })
-  const refs = [a.system.spawn(feed()), a.system.spawn(feed()), a.system.spawn(feed()), a.system.spawn(feed())]
+  const refs = Array.from({ length: 4 }, () => a.system.spawn(feed(), { supervise: stopOnFailure }))
   const lent: Ref<Feed>[] = []
   for (const ref of refs) lent.push(await world.lend(ref, a, b))
   const ends = lent.map((ref) => observeItems(b, ref))

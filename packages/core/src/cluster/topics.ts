@@ -191,10 +191,8 @@ class Subscriptions {
   add(subscription: Subscription): void {
     const { topic, ref, name } = subscription
     const { id } = ref
-    const subscribers = this.#byTopic.get(topic) ?? new Map<string, Subscription>()
-    this.#byTopic.set(topic, subscribers.set(keyOf(id, name), subscription))
-    const topics = this.#namesOf.get(id) ?? new Map<string, Set<string>>()
-    this.#namesOf.set(id, topics.set(topic, (topics.get(topic) ?? new Set()).add(name)))
+    this.#byTopic.getOrInsert(topic, new Map()).set(keyOf(id, name), subscription)
+    this.#namesOf.getOrInsert(id, new Map()).getOrInsert(topic, new Set()).add(name)
   }
 
   delete({ topic, ref, name }: Subscription): void {

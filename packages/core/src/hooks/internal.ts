@@ -5,7 +5,7 @@
 export type { Refusals } from '../actor/ask/overload-log.ts'
 export { ContextKey } from '../actor/cell/context-keys.ts'
 export { isInternal, type TracedMessage } from '../actor/cell/tracing.ts'
-export type { CheckResult, ReadinessCheck } from '../system/readiness.ts'
+export { type CheckResult, explainedReadinessOf, type ReadinessCheck } from '../system/readiness.ts'
 export type { StoreActions } from '../system/store-actions.ts'
 
 // For data

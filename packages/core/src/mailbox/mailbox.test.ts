@@ -13,7 +13,7 @@ import type { Terminated } from '../actor/watcher.ts'
 import { MailboxFullError } from '../errors.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
 import { Ring } from '../runtime/ring.ts'
-import { oneForOne } from '../supervision/strategies.ts'
+import { oneForOne, stopOnFailure } from '../supervision/strategies.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { mailboxContract } from '../testing/mailbox-contract.ts'
@@ -265,6 +265,7 @@ test('onUndelivered gets the remaining tells of an ended actor, in order, before
       const log: unknown[] = []
       const { ref, release } = busy(system, {
         ...(mailbox === undefined ? {} : { mailbox }),
+        supervise: stopOnFailure,
         onUndelivered: (letter) => log.push(letter),
       })
       watch(system, ref, (reason) => log.push(reason))

@@ -91,8 +91,7 @@ export class Lanes {
 
   /** Cheap tasks should start together, because they then end together, and share their commits. */
   #joinsBurst(kind: string): boolean {
-    const burst = this.#bursts.get(kind) ?? { slice: 0, started: 0, quota: FIRST_QUOTA }
-    this.#bursts.set(kind, burst)
+    const burst = this.#bursts.getOrInsert(kind, { slice: 0, started: 0, quota: FIRST_QUOTA })
     if (burst.slice !== this.#slice) burst.started = 0
     burst.slice = this.#slice
     if (burst.started >= burst.quota) return false
@@ -183,8 +182,7 @@ export class Lanes {
   // Turns
 
   #opened(kind: string): Lane {
-    const lane = this.#open.get(kind) ?? new Lane(kind, this.#clock)
-    this.#open.set(kind, lane)
+    const lane = this.#open.getOrInsertComputed(kind, () => new Lane(kind, this.#clock))
     this.#charges.delete(kind)
     if (!this.#isTurning) this.#schedule()
     return lane

@@ -55,8 +55,8 @@ export class ProcessSignals implements Signals {
   }
 
   #add(name: string, entry: (name: string) => Promise<number>): void {
-    const waiting = this.#waiting.get(name) ?? new Set()
-    this.#waiting.set(name, waiting.add(entry))
+    const waiting = this.#waiting.getOrInsert(name, new Set())
+    waiting.add(entry)
     if (this.#listeners.has(name)) return
     const listener = (): void => this.#signalled(name)
     this.#listeners.set(name, listener)

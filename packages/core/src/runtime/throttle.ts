@@ -169,9 +169,8 @@ export class Continuations {
     this.#countInBatch(kind, name, waitMs, tookMs)
     if (tookMs < COSTLY_MS) this.#cheap++
     else {
-      const byName = this.#costly.get(kind) ?? new Map<string, Costs>()
-      const costs = byName.get(name) ?? { count: 0, sumMs: 0, maxMs: 0, waitMs }
-      this.#costly.set(kind, byName.set(name, costs))
+      const byName = this.#costly.getOrInsertComputed(kind, () => new Map())
+      const costs = byName.getOrInsert(name, { count: 0, sumMs: 0, maxMs: 0, waitMs })
       costs.count++
       costs.sumMs += tookMs
       costs.maxMs = Math.max(costs.maxMs, tookMs)

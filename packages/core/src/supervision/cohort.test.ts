@@ -9,7 +9,7 @@ import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { createSystem, timePasses } from '../testing/world.ts'
-import { oneForAll, oneForOne, restForOne } from './strategies.ts'
+import { oneForAll, oneForOne, restForOne, stopOnFailure } from './strategies.ts'
 import type { RestartPolicy, Scope, Supervision } from './supervision.ts'
 
 const AT_ONCE = { minMs: 0, maxMs: 0 } as const
@@ -517,7 +517,11 @@ test('an escalation stops the cohort and fails the parent, which is told after a
 })
 
 test('a cohort with a permanent member escalates at its limit, whichever member failed', async (t) => {
-  const home = await family(oneForAll({ maxRestarts: 0 }), { a: { restart: 'permanent' }, b: {} })
+  const home = await family(
+    oneForAll({ maxRestarts: 0 }),
+    { a: { restart: 'permanent' }, b: {} },
+    { supervise: stopOnFailure },
+  )
 
   await home.fail('b')
 
@@ -769,7 +773,8 @@ class Real {
   static async start(tree: Shape): Promise<Real> {
     const real = new Real()
     real.system = await createSystem({ name: 'a', runtime: real.runtime, log: false })
-    real.#refs.set('root', real.system.spawn(real.#worker('root', { restart: 'temporary', cleanUpMs: 0, below: tree })))
+    const root = real.#worker('root', { restart: 'temporary', cleanUpMs: 0, below: tree })
+    real.#refs.set('root', real.system.spawn(root, { restart: 'temporary' }))
     await real.runtime.advance(1)
     return real
   }

@@ -7,7 +7,7 @@ import { InvalidOptionError, StaleContextError, UnexpectedStopError } from '../e
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { refusal, timePasses, watchEnds, world } from '../testing/world.ts'
-import { oneForAll, oneForOne, restForOne } from './strategies.ts'
+import { oneForAll, oneForOne, restForOne, stopOnFailure } from './strategies.ts'
 import type { Failure, Supervision } from './supervision.ts'
 
 const AT_ONCE = { minMs: 0, maxMs: 0 } as const
@@ -91,7 +91,7 @@ test('a permanent actor that stops itself during its stop stays stopped, without
 })
 
 test('each time that a permanent actor stops itself counts as a restart; at the limit it stops and fails its parent', async (t) => {
-  const { runtime, system, events } = await world()
+  const { runtime, system, events } = await world({ supervise: stopOnFailure })
   const home = parentOf(system, child, {
     supervise: oneForOne({ maxRestarts: 2, backoff: AT_ONCE, decide: () => 'stop' }),
     restart: 'permanent',
@@ -201,7 +201,6 @@ test('spawn rejects restart and significant if the other options do not fit', as
   const { system } = await world()
   const stops = oneForOne({ shutdown: 'any-significant' })
   const wrong: [SpawnOptions | object, string][] = [
-    [{ restart: 'permanent' }, 'used together with "supervise"'],
     [{ restart: 'always', supervise: atOnce }, 'one of permanent, transient, temporary'],
     [{ significant: true }, 'false unless "supervise" sets "shutdown"'],
     [{ significant: true, supervise: atOnce }, 'false unless "supervise" sets "shutdown"'],
@@ -308,7 +307,7 @@ test('childFailed gets the ref, the error and the decision once the child is gon
   const seen: ChildFailed[] = []
   const home = system.spawn(
     actor('parent', (context) => {
-      const start = (): Ref<Child> => context.spawn(child, { name: 'child' })
+      const start = (): Ref<Child> => context.spawn(child, { name: 'child', supervise: stopOnFailure })
       let ref = start()
       return {
         failChild: () => ref.tell('fail'),
@@ -341,7 +340,7 @@ test('childFailed comes after the watch notices and after all messages of the ch
   }))
   system.spawn(
     actor(Parent, (context) => {
-      const ref = context.spawn(talker, { args: context.self })
+      const ref = context.spawn(talker, { args: context.self, supervise: stopOnFailure })
       context.watch(ref, 'gone')
       ref.tell('fail')
       return {
@@ -376,7 +375,7 @@ test('childFailed waits for a running async handler, and later messages wait for
   const log: string[] = []
   const home = system.spawn(
     actor('parent', (context) => {
-      const ref = context.spawn(child)
+      const ref = context.spawn(child, { supervise: stopOnFailure })
       return {
         work: async () => {
           ref.tell('fail')
@@ -406,7 +405,7 @@ test('an error in childFailed fails the parent like one in any handler', async (
   const { runtime, system, events } = await world()
   system.spawn(
     actor('parent', (context) => {
-      context.spawn(child).tell('fail')
+      context.spawn(child, { supervise: stopOnFailure }).tell('fail')
       return {
         childFailed: ({ error }: ChildFailed) => {
           throw new Error('no child, no parent', { cause: error })
@@ -426,7 +425,7 @@ test('a childFailed message from outside is unhandled, before and after a real o
   const seen: unknown[] = []
   const home = system.spawn(
     actor('parent', (context) => ({
-      start: () => context.spawn(child).tell('fail'),
+      start: () => context.spawn(child, { supervise: stopOnFailure }).tell('fail'),
       childFailed: (failed: ChildFailed) => void seen.push(failed.error.message),
     })),
   )
@@ -474,7 +473,7 @@ test('a restart of the parent drops a queued childFailed, unless the parent keep
     const seen: string[] = []
     const home = system.spawn(
       actor('parent', (context) => {
-        const ref = context.spawn(child)
+        const ref = context.spawn(child, { supervise: stopOnFailure })
         return {
           fail: async () => {
             ref.tell('fail')

@@ -67,7 +67,7 @@ test('a rejection after any number of awaits gives the same event, directive and
 
   for (const outcome of outcomes) t.deepEqual(outcome, outcomes[0])
   t.deepEqual(outcomes[0], [
-    ['/user/counter', 'boom', 'stop'],
+    ['/user/counter', 'boom', 'resume'],
     ['failed', 'handler', 'ask "fail" to /user/counter: /user/counter failed: boom'],
     {
       name: 'ActorFailedError',
@@ -80,10 +80,10 @@ test('a rejection after any number of awaits gives the same event, directive and
   ])
 })
 
-test('an unsupervised child stops when it fails, and its watchers get the reason failed', async (t) => {
+test('a child with stopOnFailure stops when it fails, and its watchers get the reason failed', async (t) => {
   const { runtime, system } = await world()
   const ends = watchEnds(system)
-  const ref = system.spawn(counter, { name: 'counter' })
+  const ref = system.spawn(counter, { name: 'counter', supervise: stopOnFailure })
   await ends.watch(ref)
 
   ref.tell('fail', 'throw')
@@ -219,7 +219,7 @@ test('a rejected pipe fails the actor, or is a message if onError is given', asy
   ref.tell('pipe')
   await runtime.settle()
 
-  t.like(events, [{ type: 'actor-failed', error: { message: 'unseen' }, directive: 'stop' }])
+  t.like(events, [{ type: 'actor-failed', error: { message: 'unseen' }, directive: 'resume' }])
 })
 
 test('a pipe that fails its actor does not change the answer of the running handler', async (t) => {
@@ -1025,24 +1025,6 @@ test('alwaysResume keeps the state of an actor, and repeats a failed set-up unti
   }
 
   t.is(await ref.ask('add', 0), 100)
-})
-
-test('a warning explains how to supervise an actor that its first failure has ended, unless the parent handles childFailed', async (t) => {
-  const { runtime, system, lines } = await world()
-  const hints = (): number => lines.filter((line) => /pass `supervise: alwaysRestart`/.test(line)).length
-  system.spawn(tally()).tell('fail')
-  await runtime.settle()
-  t.is(hints(), 1)
-
-  const careful = actor('careful', (context) => {
-    context.spawn(tally()).tell('fail')
-    return { childFailed: () => {} }
-  })
-  system.spawn(careful)
-  system.spawn(tally(), { supervise: stopOnFailure }).tell('fail')
-  system.spawn(tally(), { supervise: oneForOne({ maxRestarts: 0 }) }).tell('fail')
-  await runtime.settle()
-  t.is(hints(), 1)
 })
 
 slowTest('alwaysRestart: bad requests among others delay none of them', async (t) => {

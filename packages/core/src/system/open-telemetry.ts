@@ -228,8 +228,8 @@ class OpenTelemetryTracer implements Tracer {
   /** The context of a span, as `encode` has written it. */
   #decode(bytes: Uint8Array, isRemote: boolean): SpanIdentity {
     const identity = {
-      traceId: hexOf(bytes.subarray(0, TRACE_ID_BYTES)),
-      spanId: hexOf(bytes.subarray(TRACE_ID_BYTES, FLAGS_AT)),
+      traceId: bytes.subarray(0, TRACE_ID_BYTES).toHex(),
+      spanId: bytes.subarray(TRACE_ID_BYTES, FLAGS_AT).toHex(),
       traceFlags: bytes[FLAGS_AT] ?? 0,
       isRemote,
     }
@@ -322,8 +322,4 @@ function encode({ traceId, spanId, traceFlags, traceState }: SpanIdentity): Uint
   bytes[FLAGS_AT] = traceFlags
   bytes.set(state, STATE_AT)
   return bytes
-}
-
-function hexOf(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 }

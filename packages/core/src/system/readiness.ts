@@ -1,5 +1,6 @@
 // Decides whether a node can take requests. `/readyz` and the platform of a drill both ask here.
 import type { ActorSystem, Extension } from './actor-system.ts'
+import { checkSystem } from './awaited.ts'
 import { extension } from './extensions.ts'
 import { internalsOf } from './internals.ts'
 import { statusParts } from './status-parts.ts'
@@ -34,11 +35,25 @@ export const readinessState: Extension<ReadinessState> = /* @__PURE__ */ extensi
 /** How long a check may take, in ms. Kubernetes waits for 1 s by default. */
 const CHECK_MS = 800
 
-/** Runs the checks of the node, of its status parts, and of the program. The node is ready if all pass. */
+/**
+ * Runs the checks of `/readyz`: those of the node, of its stores and groups, and the given ones. The node is ready if all pass.
+ *
+ * ```ts
+ * const isReady = (await readinessOf(system)).every((check) => check.isReady)
+ * ```
+ */
 export async function readinessOf(
   system: ActorSystem,
+  checks: Readonly<Record<string, ReadinessCheck>> = {},
+): Promise<readonly CheckResult[]> {
+  checkSystem('readinessOf', system)
+  return explainedReadinessOf(system, checks, (reason) => reason)
+}
+
+export async function explainedReadinessOf(
+  system: ActorSystem,
   checks: Readonly<Record<string, ReadinessCheck>>,
-  explain: Explain = (reason) => reason,
+  explain: Explain,
 ): Promise<readonly CheckResult[]> {
   const own: Record<string, ReadinessCheck> = {
     running: () => internalsOf(system).stopPhases.passed === null || 'this node is stopping',

@@ -187,13 +187,11 @@ export class Receptionist implements Registry {
 
   /** @param removed ids */
   #change(uid: string, protocol: string, added: Refs, removed: Iterable<unknown>): void {
-    const protocols = this.#nodes.get(uid) ?? new Map<string, Map<unknown, ActorRef<never>>>()
-    const refs = protocols.get(protocol) ?? new Map<unknown, ActorRef<never>>()
+    const protocols = this.#nodes.getOrInsertComputed(uid, () => new Map())
+    const refs = protocols.getOrInsertComputed(protocol, () => new Map())
     for (const id of removed) refs.delete(id)
     for (const ref of added) refs.set(ref.id, ref)
     if (refs.size === 0) protocols.delete(protocol)
-    else protocols.set(protocol, refs)
-    this.#nodes.set(uid, protocols)
     this.#tell(protocol)
   }
 
@@ -229,8 +227,8 @@ export class Receptionist implements Registry {
   /** @returns ends the calls of `listener` */
   #listen(protocol: string, listener: Listener, reachable: boolean): () => void {
     this.table?.lookedUp(protocol)
-    const listeners = this.#listeners.get(protocol) ?? new Map<Listener, boolean>()
-    this.#listeners.set(protocol, listeners.set(listener, reachable))
+    const listeners = this.#listeners.getOrInsert(protocol, new Map())
+    listeners.set(listener, reachable)
     return () => {
       listeners.delete(listener)
       if (listeners.size === 0 && this.#listeners.get(protocol) === listeners) this.#listeners.delete(protocol)

@@ -103,8 +103,7 @@ export function logRetry(
 }
 
 function extendStreak(host: Pick<RetryHost, 'clock'>, what: string, maxDelayMs: number): Streak {
-  const own = streaks.get(host) ?? new Map<string, Streak>()
-  streaks.set(host, own)
+  const own = streaks.getOrInsert(host, new Map())
   const lastMs = host.clock.now()
   const known = own.get(what)
   const continues = known !== undefined && lastMs - known.lastMs < Math.max(LASTING_MS, 2 * maxDelayMs)

@@ -127,8 +127,7 @@ export function isShared(system: ActorSystem): boolean {
  * @param reload applies the caller's new code to the earlier result
  */
 export function joinOnce<T>(system: ActorSystem, name: string, join: () => T, reload?: (joined: T) => void): T {
-  const all = joinedBy.get(system) ?? new Map<string, unknown>()
-  joinedBy.set(system, all)
+  const all = joinedBy.getOrInsert(system, new Map())
   const sharing = shared.get(system)
   if (sharing === undefined || !all.has(name)) all.set(name, join())
   else if (sharing.reload) reload?.(all.get(name) as T)

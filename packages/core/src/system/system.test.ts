@@ -14,7 +14,7 @@ import { checkOptions, is } from '../options.ts'
 import { FromPeer } from '../remoting/peers/peer.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { TimerQueue } from '../runtime/timer-queue.ts'
-import { alwaysRestart, alwaysResume, oneForOne } from '../supervision/strategies.ts'
+import { alwaysRestart, alwaysResume, oneForOne, stopOnFailure } from '../supervision/strategies.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import { behaviourContract, patient } from '../testing/behaviour-contract.ts'
 import { createSystem, isPage, nodeTest, world } from '../testing/world.ts'
@@ -824,8 +824,8 @@ slowTest('thousands of failures make a short log, though each has a text of its 
     { supervise: alwaysRestart, actors: 1, first: 'restart', most: 30 },
     { supervise: alwaysRestart, actors: 5_000, first: 'restart', most: 130 },
     { supervise: alwaysResume, actors: 1, first: 'resume', most: 30 },
-    // Each of the first 100 gets the advice how to keep it.
-    { actors: 5_000, first: 'stop', most: 230 },
+    { actors: 5_000, first: 'resume', most: 130 },
+    { supervise: stopOnFailure, actors: 5_000, first: 'stop', most: 130 },
     { supervise: oneForOne({ maxRestarts: 0 }), actors: 5_000, first: 'stop', most: 240 },
   ]
   for (const { supervise, actors, first, most } of cases) {
@@ -893,4 +893,23 @@ nodeTest('unhandled names of strangers are logged 100 times at most, and never i
   t.deepEqual(lines, [])
   for (let i = 0; i < 200; i++) tell(`${i}`)
   t.is(lines.length, 100)
+})
+
+test('await using stops a system at the end of its block, and waits for the cleanups', async (t) => {
+  const log: string[] = []
+  const { system } = await world()
+  {
+    await using opened = system
+    const pool = actor('pool', (ctx) => {
+      ctx.onStop(async () => void log.push(await Promise.resolve('closed')))
+      return { ping: () => 'pong' }
+    })
+    log.push(await opened.spawn(pool).ask('ping'))
+  }
+
+  t.deepEqual([system.stopped, log], [true, ['pong', 'closed']])
+})
+
+test('createSystem refuses the option defaults like any unknown one', async (t) => {
+  await t.throwsAsync(world({ defaults: '0.5' }), { code: 'UNKNOWN_OPTION', message: /"defaults"/ })
 })

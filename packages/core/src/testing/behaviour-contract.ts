@@ -16,7 +16,7 @@ import {
 } from '../errors.ts'
 import { bounded } from '../mailbox/bounded.ts'
 import { realRuntime } from '../runtime/host.ts'
-import { oneForAll, oneForOne } from '../supervision/strategies.ts'
+import { oneForAll, oneForOne, stopOnFailure } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 import { within } from './transport-stage.ts'
@@ -72,7 +72,7 @@ export function behaviourContract(
     test(`${name}: ${title}`, async (t) => {
       const world = await makeWorld()
       try {
-        await keep(t, new Stage(world))
+        await keep(t, new Stage(world, options.isClient === true))
       } finally {
         await world.close()
       }
@@ -162,19 +162,18 @@ const anywhere: Promises = {
     stage,
   ) => {
     for (const how of ['throw', 'reject'] as const) {
-      const { home, ref } = await stage.place()
+      const { ref } = await stage.place()
 
       const error = await refusal(ref.ask(how, undefined, PATIENT))
-      // The failed actor stays registered until it has ended, and the next one must be found.
-      await stage.there.stop(home)
 
       t.deepEqual(
         [error.outcome, error.reason, error.code, error.messageName],
         ['failed', 'handler', 'ASK_FAILED', how],
       )
-      t.true(error.cause instanceof ActorFailedError && error.cause.message.includes('boom'), String(error.cause))
-      const { causeName, causeCode } = error.cause as ActorFailedError
-      t.deepEqual([causeName, causeCode], ['RangeError', 'E_BOOM'])
+      t.true(error.cause instanceof ActorFailedError, String(error.cause))
+      const { message, causeName, causeCode } = error.cause as ActorFailedError
+      t.is(message.includes('boom'), !stage.isClient, message)
+      t.deepEqual([causeName, causeCode], stage.isClient ? ['InternalError', 'INTERNAL'] : ['RangeError', 'E_BOOM'])
     }
   },
 
@@ -256,7 +255,7 @@ const anywhere: Promises = {
     const log = new Log<string>()
     const Query = protocol<{ hear: (what: string) => void }>('contract.query')
     for (const message of ['stopSelf', 'throw'] as const) {
-      const { ref } = await stage.place()
+      const { ref } = await stage.place({ supervise: stopOnFailure })
       const query = actor(Query, (context) => {
         context.watch(ref, 'hear', 'notice')
         context.pipe(ending(context.ask(ref, message)), 'hear')
@@ -537,7 +536,7 @@ const anywhere: Promises = {
   },
 
   'a watcher gets the reason failed when the actor fails and does not restart': async (t, stage) => {
-    const { ref } = await stage.place()
+    const { ref } = await stage.place({ supervise: stopOnFailure })
     const watching = stage.watcher()
     await watching.ref.ask('watch', ref)
 
@@ -691,7 +690,7 @@ const anywhere: Promises = {
       ['throw', 'failed'],
       ['stopSelf', 'alive'],
     ] as const) {
-      const { ref } = await stage.place()
+      const { ref } = await stage.place({ supervise: stopOnFailure })
       const watching = stage.watcher()
       const linked = stage.here.spawn(linking)
       await linked.ask('link', ref)
@@ -840,7 +839,8 @@ const overLinks: Promises = {
     const error = await refusal(ref.ask('answerFunction', undefined, PATIENT))
 
     t.deepEqual([error.outcome, error.reason], ['unknown', 'not-serializable'])
-    t.true(/the handler ran, but its answer cannot be sent: .* is a function/.test(error.message), error.message)
+    const cause = stage.isClient ? /internal error/ : /the handler ran, but its answer cannot be sent: .* is a function/
+    t.true(cause.test(error.message), error.message)
     t.is(await ref.ask('echo', 'alive'), 'alive')
   },
 
@@ -1021,13 +1021,17 @@ interface Linking {
   say: (what: string) => string
 }
 
-const linking: Actor<Linking> = actor(protocol<Linking>('contract.linking'), (context) => ({
-  link: (ref) => context.link(ref),
-  fail: () => {
-    throw boom()
-  },
-  say: (what) => what,
-}))
+const linking: Actor<Linking> = actor(
+  protocol<Linking>('contract.linking'),
+  (context) => ({
+    link: (ref) => context.link(ref),
+    fail: () => {
+      throw boom()
+    },
+    say: (what) => what,
+  }),
+  { supervise: stopOnFailure },
+)
 
 interface Shop {
   /** Stashes messages until it opens. */
@@ -1075,27 +1079,17 @@ const Watching: Protocol<Watching> = protocol('contract.watching')
 
 /** Blocks handlers until it is opened. */
 class Gate {
-  readonly entered: Promise<void>
-  #enter: () => void = () => {}
-  #open: () => void = () => {}
-  readonly #opened: Promise<void>
-
-  constructor() {
-    this.entered = new Promise((resolve) => {
-      this.#enter = resolve
-    })
-    this.#opened = new Promise((resolve) => {
-      this.#open = resolve
-    })
-  }
+  readonly #entered = Promise.withResolvers<void>()
+  readonly #opened = Promise.withResolvers<void>()
+  readonly entered: Promise<void> = this.#entered.promise
 
   pass(): Promise<void> {
-    this.#enter()
-    return this.#opened
+    this.#entered.resolve()
+    return this.#opened.promise
   }
 
   open(): void {
-    this.#open()
+    this.#opened.resolve()
   }
 }
 
@@ -1127,10 +1121,13 @@ class Stage {
   readonly here: ClientSystem
   readonly there: ClientSystem
   readonly encoded: boolean
+  /** Whether `here` is a client, which reads no thrown error. */
+  readonly isClient: boolean
   readonly gate = new Gate()
   readonly subject: Actor<Subject> = subjectOf(this.gate)
 
-  constructor(world: BehaviourWorld) {
+  constructor(world: BehaviourWorld, isClient: boolean) {
+    this.isClient = isClient
     this.here = world.here
     this.there = world.there
     this.encoded = world.encoded ?? false
@@ -1140,7 +1137,7 @@ class Stage {
   async place(options: SpawnOptions = {}): Promise<{ home: Ref<Subject>; ref: Ref<Subject> }> {
     const home = this.there.spawn(this.subject, options)
     this.there.register(Subject, home)
-    // By its id: a failed subject of an earlier call may still be listed.
+    // By its id: the subject of an earlier call may still be listed.
     const listed = (): Ref<Subject> | undefined => this.here.findAll(Subject).find(({ id }) => id === home.id)
     if (listed() === undefined) await this.listings(this.here, Subject).until('listing', () => listed() !== undefined)
     return { home, ref: listed()! }

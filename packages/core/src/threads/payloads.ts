@@ -1,12 +1,12 @@
 import { types } from 'node:util'
-import * as workerThreads from 'node:worker_threads'
+import { isMarkedAsUntransferable, MessagePort } from 'node:worker_threads'
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { InvalidOptionError } from '../errors.ts'
 
 /** A buffer or a `MessagePort`. The port is described by its shape, so that the types of Node and of the DOM both fit. */
 type Movable = ArrayBufferLike | { postMessage(value: never): void; close(): void }
 
-export type Moved = readonly (ArrayBuffer | workerThreads.MessagePort)[]
+export type Moved = readonly (ArrayBuffer | MessagePort)[]
 
 const NONE: readonly never[] = []
 const marked = /* @__PURE__ */ new WeakMap<object, Moved>()
@@ -30,14 +30,10 @@ export function transfer<T extends object>(value: T, buffers: readonly Movable[]
     const expected = 'a list of ArrayBuffers or MessagePorts, such as [bytes.buffer]'
     throw new InvalidOptionError('transfer', 'buffers', expected, buffers)
   }
-  const moved = [...new Set(buffers)].filter((one) => !isPooled(one))
+  // Node does not move its pool of small Buffers.
+  const moved = [...new Set(buffers)].filter((one) => !isMarkedAsUntransferable(one))
   marked.set(value, moved)
   return value
-}
-
-/** Node 20 copies the pool of small Buffers by itself. Later versions refuse to move it, and have this function. */
-function isPooled(buffer: object): boolean {
-  return Reflect.get(workerThreads, 'isMarkedAsUntransferable')?.(buffer) === true
 }
 
 /** A part of a buffer is copied, because other views may use the rest. Node's small Buffers are such parts. */
@@ -48,29 +44,19 @@ function ownBuffers(value: object): Moved {
 
 /** Jest runs tests in another realm, where `instanceof ArrayBuffer` is unreliable. */
 function isMovable(value: unknown): value is Moved[number] {
-  return types.isArrayBuffer(value) || value instanceof workerThreads.MessagePort
+  return types.isArrayBuffer(value) || value instanceof MessagePort
 }
 
 export function isMarked(value: unknown): boolean {
   return isObject(value) && (marked.get(value) ?? NONE).length > 0
 }
 
-/** The buffers and ports to move with a value. @throws {TypeError} for a detached buffer, which Node 20 would send */
+/** The buffers and ports to move with a value. @throws {TypeError} for a detached buffer */
 export function movedWith(value: unknown): Moved | undefined {
   const moved = isObject(value) ? marked.get(value) : undefined
-  if (moved?.some(isDetached))
+  if (moved?.some((one) => types.isArrayBuffer(one) && one.detached))
     throw new TypeError('an ArrayBuffer is detached, because it was moved already; omit transfer() to send it twice')
   return moved
-}
-
-function isDetached(buffer: Moved[number]): boolean {
-  if (!types.isArrayBuffer(buffer) || buffer.byteLength > 0) return false
-  try {
-    buffer.slice(0)
-    return false
-  } catch {
-    return true
-  }
 }
 
 /**
@@ -162,10 +148,13 @@ export type Parcel<Address> = Primitive | readonly [value: unknown, ...addresses
 
 export function pack<Address extends object>(value: unknown, addressOf: (ref: AnyRef) => Address): Parcel<Address> {
   if (!isObject(value)) return value as Primitive
-  const refs = snapshots.get(value) ?? refsIn(value)
-  if (refs.length === 0) return [value]
+  const known = snapshots.get(value)
+  const { refs, views } = known === undefined ? contentsOf(value) : { refs: known, views: NONE }
+  if (refs.length + views.length === 0) return [value]
   const addresses = new Map(refs.map((ref) => [ref, addressOf(ref)]))
-  return [replaced(value, new Map(addresses)), ...addresses.values()]
+  const replacements = new Map<object, unknown>(addresses)
+  for (const view of views) replacements.set(view, withOwnBuffer(view))
+  return [replaced(value, replacements), ...addresses.values()]
 }
 
 export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (address: Address) => AnyRef): unknown {
@@ -175,14 +164,35 @@ export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (
   return replaced(value, new Map(addresses.map((address) => [address, refTo(address)])))
 }
 
-function refsIn(value: object): AnyRef[] {
+/** The parts of a value that must not be cloned as they are. */
+interface Contents {
+  readonly refs: readonly AnyRef[]
+  /** A clone of these would carry the rest of their buffers. For a small Buffer that is Node's pool, with the bytes of other Buffers. */
+  readonly views: readonly ArrayBufferView[]
+}
+
+function contentsOf(value: object): Contents {
   const refs: AnyRef[] = []
+  const views: ArrayBufferView[] = []
   const found = new Set([value])
   for (const one of found) {
     if (!isPlain(one) && one instanceof ActorRef) refs.push(one)
+    else if (ArrayBuffer.isView(one)) views.push(one)
     else for (const part of partsOf(one)) if (isObject(part)) found.add(part)
   }
-  return refs
+  const isSentWhole = (buffer: ArrayBufferLike): boolean =>
+    !types.isArrayBuffer(buffer) || found.has(buffer) || marked.get(value)?.includes(buffer) === true
+  return {
+    refs,
+    views: views.filter(({ buffer, byteLength }) => byteLength < buffer.byteLength && !isSentWhole(buffer)),
+  }
+}
+
+function withOwnBuffer(view: ArrayBufferView): ArrayBufferView {
+  const { buffer, byteOffset, byteLength } = view
+  // The tag names the built-in class, also for a subclass such as Buffer.
+  const View = Reflect.get(globalThis, Reflect.get(view, Symbol.toStringTag))
+  return new View(buffer.slice(byteOffset, byteOffset + byteLength))
 }
 
 function partsOf(value: object): Iterable<unknown> {
@@ -208,7 +218,7 @@ function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
     for (const part of value) copy.add(replaced(part, replacements))
     return copy
   }
-  const isOpaque = !isPlain(value) && (types.isNativeError(value) || !Object.values(partsOf(value)).some(isObject))
+  const isOpaque = !isPlain(value) && (Error.isError(value) || !Object.values(partsOf(value)).some(isObject))
   if (isOpaque) return value
   const copy: object = Array.isArray(value) ? value.slice() : { ...value }
   replacements.set(value, copy)

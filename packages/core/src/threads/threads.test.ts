@@ -1,7 +1,9 @@
 // [slow] [real time]
+
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -103,7 +105,7 @@ for (const place of ['in a thread', 'on virtual time'])
       reason: 'handler',
       cause: { causeName: 'RangeError', causeCode: 'E_BOOM', cause },
     })
-    t.deepEqual(await ref.ask('seen'), [])
+    t.is((await ref.ask('seen')).length, 100)
 
     const bytes = new Uint8Array(1024)
     t.deepEqual(await ref.ask('increment', transfer(bytes)), new Uint8Array(1024).fill(1))
@@ -380,28 +382,74 @@ test.serial('a module that does not define the actor fails its askers with the r
   t.throws(() => transfer({}, [new Uint8Array(1)]), { code: 'INVALID_OPTION' })
 })
 
-test.serial(
-  'under a test runner, a thread loads TypeScript with enums, __filename and imports without extensions',
-  async (t) => {
-    const { system } = await start(t)
-    // Inside the repository, where a compiler is installed.
-    const folder = mkdtempSync(fileURLToPath(new URL('../../../../node_modules/.threads-', import.meta.url)))
-    process.env.JEST_WORKER_ID = '1'
-    t.teardown(() => {
-      delete process.env.JEST_WORKER_ID
-      rmSync(folder, { recursive: true })
-    })
-    const file = join(realpathSync(folder), 'typed.ts')
-    writeFileSync(join(folder, 'level.ts'), 'export enum Level { High = 7 }')
-    // It fails with its findings, which saves compiling Troupe.
-    writeFileSync(file, "import { Level } from './level'; throw new Error([Level.High, __filename].join())")
-    const typed = threaded(
-      file,
-      actor('typed', () => ({})),
-    )
-    t.true((await t.throwsAsync(system.spawn(typed).ask('any'))).message.endsWith(`7,${file}`))
-  },
-)
+/** Starts a thread under Jest, whose module fails with its findings. That saves compiling Troupe. */
+async function findingsUnderJest(t, parent, level) {
+  const { system } = await start(t)
+  const folder = realpathSync(mkdtempSync(join(parent, '.threads-')))
+  process.env.JEST_WORKER_ID = '1'
+  t.teardown(() => {
+    delete process.env.JEST_WORKER_ID
+    rmSync(folder, { recursive: true })
+  })
+  const file = join(folder, 'typed.ts')
+  writeFileSync(join(folder, 'package.json'), '{}')
+  writeFileSync(join(folder, 'level.ts'), level)
+  writeFileSync(file, "import { Level } from './level'; throw new Error([Level.High, __filename].join())")
+  const typed = threaded(
+    file,
+    actor('typed', () => ({})),
+  )
+  const { message } = await t.throwsAsync(system.spawn(typed).ask('any'))
+  return message.replace(file, 'FILE')
+}
+
+const ENUM = 'export enum Level { High = 7 }'
+
+test.serial('under a test runner, a thread compiles its module with tsx if that is installed', async (t) => {
+  const besideTsx = fileURLToPath(new URL('../..', import.meta.url))
+  t.regex(await findingsUnderJest(t, besideTsx, ENUM), /7,FILE$/)
+})
+
+test.serial('without tsx, a thread strips types, and has __filename and imports without extensions', async (t) => {
+  t.regex(await findingsUnderJest(t, tmpdir(), 'export const Level: { High: number } = { High: 7 }'), /7,FILE$/)
+})
+
+test.serial('without tsx, the error for an enum or a type imported as a value says to install it', async (t) => {
+  for (const level of [ENUM, 'export interface Level {}'])
+    t.regex(await findingsUnderJest(t, tmpdir(), level), /install tsx/)
+})
+
+test.serial('a view reaches a thread and returns without the rest of its buffer, at any depth', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(worker)
+  const sizesOf = ({ small, list: [part], map }) => [small, part, map.get(1)].map(({ buffer }) => buffer.byteLength)
+  const floats = new Float64Array([1, 2, 3])
+  const views = {
+    small: Buffer.from('key'),
+    list: [floats.subarray(1)],
+    map: new Map([[1, new DataView(floats.buffer, 8, 4)]]),
+  }
+
+  const echoed = await ref.ask('echo', views)
+  t.deepEqual(sizesOf(echoed), [3, 16, 4])
+  t.deepEqual([Buffer.from(echoed.small).toString(), echoed.list[0]], ['key', new Float64Array([2, 3])])
+  t.is((await ref.ask('echo', Buffer.from('key'))).buffer.byteLength, 3)
+  t.is((await ref.ask('smallBuffer')).bytes.buffer.byteLength, 3)
+})
+
+test.serial('a view keeps its buffer if that is shared, moved or sent too', async (t) => {
+  const { system } = await start(t)
+  const ref = system.spawn(worker)
+  const shared = new Uint8Array(new SharedArrayBuffer(8), 4)
+  await ref.ask('increment', shared)
+  t.deepEqual([...shared], [1, 1, 1, 1])
+
+  const { buffer } = new Uint8Array(8)
+  const both = await ref.ask('echo', { buffer, view: new Uint8Array(buffer, 4) })
+  t.is(both.view.buffer, both.buffer)
+  await ref.ask('note', transfer({ view: new Uint8Array(buffer, 4) }, [buffer]))
+  t.true(buffer.detached)
+})
 
 test.serial('a process stays alive until its thread has handled a tell, and then exits without a stop', async (t) => {
   const urlOf = (file) => JSON.stringify(new URL(file, import.meta.url).href)
@@ -425,7 +473,7 @@ slowTest('a handler may block for longer than the limits of heartbeats and overd
   t.deepEqual([await ref.ask('where'), failures()], [first, []])
 })
 
-test.serial('a thread inherits the defaults of its system', async (t) => {
-  const { system } = await start(t, { defaults: '0.3' })
-  t.true(await system.spawn(worker).ask('childRestarts'))
+test.serial('a child in a thread survives a failed request', async (t) => {
+  const { system } = await start(t)
+  t.true(await system.spawn(worker).ask('childSurvives'))
 })

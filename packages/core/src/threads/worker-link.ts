@@ -12,7 +12,7 @@ import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
 import type { Receiver, StartLink } from './link.ts'
 import type { Moved } from './payloads.ts'
 import { Server } from './server.ts'
-import { loaderFor, moduleUrl } from './typescript.ts'
+import { loaderFor } from './typescript.ts'
 
 /** The data that a proxy passes to its new thread. */
 export interface ThreadData {
@@ -39,6 +39,9 @@ const { troupe } = workerData
 await import(troupe.module).catch((error) => {
   // Node names the importer, whose URL is this whole program.
   if (error?.code === 'ERR_MODULE_NOT_FOUND') error.message = error.message.replace(/ imported from data:.*/, '')
+  // Type stripping rejects enums, and keeps the import of a type that lacks the word "type".
+  const mayNeedCompiler = error?.code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX' || /not provide an export/.test(error?.message)
+  if (mayNeedCompiler && troupe.module.endsWith('ts')) error.message += '; Node only strips types, so install tsx to compile TypeScript'
   throw error
 })
 if (troupe.serve === undefined)
@@ -51,7 +54,9 @@ export function workerLink(module: string, id: string, resourceLimits: ResourceL
   return (progress, listener) => {
     const { port1: port, port2 } = new MessageChannel()
     const troupe: ThreadData = { module, id, port: port2, progress }
-    const worker = new Worker(moduleUrl(loaderFor(module) + PROGRAM), {
+    // A module that is not a file needs no path in a bundle of Troupe.
+    const program = new URL(`data:text/javascript,${encodeURIComponent(loaderFor(module) + PROGRAM)}`)
+    const worker = new Worker(program, {
       workerData: { troupe },
       transferList: [port2],
       resourceLimits,

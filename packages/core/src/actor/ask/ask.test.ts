@@ -6,7 +6,7 @@ import * as fc from 'fast-check'
 import { bounded, type Overflow } from '../../mailbox/bounded.ts'
 import { priority } from '../../mailbox/priority.ts'
 import { type ManualRuntime, manualRuntime } from '../../runtime/manual.ts'
-import { oneForOne } from '../../supervision/strategies.ts'
+import { oneForOne, stopOnFailure } from '../../supervision/strategies.ts'
 import type { Supervision } from '../../supervision/supervision.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
 import type { SystemEvent } from '../../system/events.ts'
@@ -844,7 +844,7 @@ test('an actor that stops rejects the offers that wait for it at once, be it sto
   }
   for (const [how, end] of Object.entries(ends)) {
     const stage = await open()
-    const { ref } = await stage.full({ mailbox: bounded({ capacity: 1, overflow: 'fail' }) })
+    const { ref } = await stage.full({ mailbox: bounded({ capacity: 1, overflow: 'fail' }), supervise: stopOnFailure })
     const waiting = [stage.refusal(ref.offer('work', 'a')), stage.refusal(ref.offer('work', 'b'))]
     end(stage, ref)
     await stage.runtime.settle()

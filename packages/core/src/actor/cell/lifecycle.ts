@@ -505,12 +505,7 @@ export function joinCohort(parent: Cell, child: Cell): void {
   if (supervise?.scope !== 'all' && supervise?.scope !== 'rest') return
   const { ownLife } = parent
   ownLife.cohorts ??= new Map()
-  const { cohorts } = ownLife
-  let cohort = cohorts.get(supervise)
-  if (cohort === undefined) {
-    cohort = new Cohort<Cell>(cohortHome(parent))
-    cohorts.set(supervise, cohort)
-  }
+  const cohort = ownLife.cohorts.getOrInsertComputed(supervise, () => new Cohort<Cell>(cohortHome(parent)))
   cohort.size++
   // While its siblings are being restarted, it waits and starts with them.
   if (cohort.joins(child)) windDown(child, RESTARTING, 'stopped')

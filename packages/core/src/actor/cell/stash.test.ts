@@ -158,7 +158,7 @@ test('1,000 messages may be set aside unless told otherwise: one more is a Stash
     t.like(error, { outcome: 'failed', reason: 'handler' })
     const [failure] = failures()
     t.true(failure?.error instanceof StashFullError)
-    t.like(failure, { error: { code: 'STASH_FULL', capacity: limit }, directive: 'stop' })
+    t.like(failure, { error: { code: 'STASH_FULL', capacity: limit }, directive: 'resume' })
   }
 })
 

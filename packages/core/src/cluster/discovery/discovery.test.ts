@@ -218,13 +218,10 @@ test('a node that counts as down logs which nodes it could not reach', async (t)
     [a, b].every(({ system }) => system.members.filter(({ state }) => state === 'up').length === 2),
   )
   world.kill(a)
-  await world.until('the end of b', () => texts.some((text) => text.includes('is marked as down')), 60_000)
+  await world.until('the decision of b', () => texts.some((text) => text.includes('is marked as down')), 60_000)
 
   // The half with the oldest member survives, and that is a.
-  t.regex(
-    texts.at(-1)!,
-    /^this node is marked as down .*; it could not reach a\. It is stopping; restart it to rejoin$/,
-  )
+  t.regex(texts.at(-1)!, /^this node is marked as down .*; it could not reach a\. It is rejoining as a new member$/)
   await world.stop()
 })
 

@@ -164,7 +164,7 @@ test('a client that returns as another caller is marked as down, and inherits no
 test('handlers cannot change the caller of later messages', async (t) => {
   const admit = () => ({ id: 'ada', rooms: ['tea'] })
   const changing = () => actor(Desk, (ctx) => ({ who: () => ctx.caller.rooms.push('vault') }))
-  const { visit } = await setUp(t, { admit }, changing)
+  const { visit } = await setUp(t, { admit, clientErrors: 'all' }, changing)
   t.is((await (await visit('')).ask('who')).cause.causeName, 'TypeError')
 })
 

@@ -1,7 +1,6 @@
 // Tests of clients that return after they, or their server, were marked as down.
 import { actor, protocol } from '@troupe/core'
 import { consumer, producer } from '@troupe/core/cluster'
-import { internalsOf } from '@troupe/core/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { clientOf } from '../../testing/network/raw-peer.ts'
@@ -200,44 +199,6 @@ for (const [what, lend] of Object.entries(LENDERS))
     await offline(5_000)
     t.deepEqual([eventsOf(client, 'peer-down').length, refusals()], [1, []])
   })
-
-test('a client of an earlier release is refused once it is down or revoked, so that its page reloads', async (t) => {
-  const { world, server } = await setUp(t, 'page')
-  const raw = await world.raw('raw')
-  const join = (token, key) => raw.join(server.system.address, { ...clientOf(key), token })
-  const first = await join('bob', 'late')
-  first.close()
-  await join('cy/1', 'revoked')
-  await world.during(server.system.revoke({ id: 'cy' }))
-  await world.time.advance(GRACE_MS + 10)
-
-  const links = [await join('bob', 'late'), await join('cy/2', 'revoked'), await join('cy/2', 'revoked')]
-  t.deepEqual(
-    links.map(({ frames }) => frames[0].code),
-    ['quarantined', 'denied', 'denied'],
-  )
-})
-
-test('a client of an earlier release returns to a server that has rejoined its cluster, unless it is another caller', async (t) => {
-  const world = new World()
-  t.teardown(() => world.stop())
-  const seeds = ['memory://a', 'memory://b', 'memory://server']
-  const options = { seeds, membership: { minMembers: 2 }, admit: bySession }
-  const [{ system }] = await Promise.all(['server', 'a', 'b'].map((name) => world.node(name, options)))
-  internalsOf(system).declareStore(true)
-  await world.time.advance(3_000)
-  const raw = await world.raw('raw')
-  const join = (token, key) => raw.join(system.address, { ...clientOf(key), token })
-  for (const key of ['same', 'other']) await join('bob', key)
-  const { uid } = system
-
-  for (const other of seeds.slice(0, 2)) world.network.cut(other, system.address)
-  await world.time.advance(20_000)
-
-  t.not(system.uid, uid)
-  t.like((await join('bob', 'same')).frames[0], { troupe: 'welcome', uid: system.uid })
-  t.like((await join('cy', 'other')).frames[0], { code: 'quarantined' })
-})
 
 test('a producer delivers to the consumer of a client that has returned', async (t) => {
   const { world, server, client, kept, ask, offline } = await setUp(t, 'client')

@@ -1,5 +1,7 @@
+// Unlike those of browsers, these digests are synchronous: a run that waits for the host cannot be replayed.
+import { hmac } from '@noble/hashes/hmac.js'
+import { sha256 } from '@noble/hashes/sha2.js'
 import type { Cbor } from '../../codec/cbor.ts'
-import { equalInConstantTime, hmacSha256, sha256 } from '../../codec/hmac.ts'
 import { type Ids, idOf } from '../../runtime/ids.ts'
 import type { VersionRange } from '../wire/dialect.ts'
 import { challenge, encodeGreeting, type Proven } from './greeting.ts'
@@ -132,7 +134,7 @@ export function proofOf(secret: Uint8Array, what: string, said: readonly Uint8Ar
     message.set(part, at + 4)
     at += 4 + part.length
   }
-  return hmacSha256(secret, message)
+  return hmac(sha256, secret, message)
 }
 
 const utf8 = new TextEncoder()
@@ -143,4 +145,12 @@ const utf8 = new TextEncoder()
  */
 export function clientUid(key: string): string {
   return idOf(sha256(utf8.encode(key)))
+}
+
+/** Compares two byte strings in a time that does not depend on where they differ. Their lengths are not secret. */
+export function equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false
+  let difference = 0
+  for (let i = 0; i < a.length; i++) difference |= a[i]! ^ b[i]!
+  return difference === 0
 }

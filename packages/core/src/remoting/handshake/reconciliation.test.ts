@@ -31,16 +31,15 @@ function rejoined(nodes: readonly Node[]): string {
   return nodes.flatMap(({ system }) => (system.uid.includes('~') ? system.name : [])).join('')
 }
 
-for (const [small, large, defaults] of [
-  ['a', 'bc', '0.3'],
-  ['c', 'abde', '0.3'],
-  ['a', 'bc', '0.4'],
-  ['c', 'ab', '0.4'],
-  ['bd', 'ace', '0.4'],
+for (const [small, large] of [
+  ['c', 'abde'],
+  ['a', 'bc'],
+  ['c', 'ab'],
+  ['bd', 'ace'],
 ] as const)
-  test(`only the smaller side of a partition rejoins, each time: ${small} | ${large} with ${defaults}`, async (t) => {
+  test(`only the smaller side of a partition rejoins, each time: ${small} | ${large}`, async (t) => {
     const world = new World()
-    const nodes = await mesh(world, [...small, ...large].sort().join(''), { defaults })
+    const nodes = await mesh(world, [...small, ...large].sort().join(''))
     for (let round = 0; round < 2; round++) {
       await partition(world, small, large)
       t.deepEqual(new Set(await answers(world, nodes)), new Set([nodes.length]))
@@ -49,42 +48,12 @@ for (const [small, large, defaults] of [
     await world.stop()
   })
 
-for (const [names, left, right] of [
-  ['abc', 'a', 'b'],
-  ['abcd', 'ab', 'cd'],
-] as const)
-  test(`before defaults '0.4', nodes stay apart and warn once if others would lose refs: ${left} | ${right} of ${names}`, async (t) => {
-    const world = new World()
-    const lines: string[] = []
-    const nodes = await mesh(world, names, { log: (_level, _path, line) => void lines.push(line) })
-    await partition(world, left, right)
-    await world.time.advance(120_000)
-
-    t.is(rejoined(nodes), '')
-    t.deepEqual(await answers(world, nodes), names === 'abc' ? [2, 2, 3] : [2, 2, 2, 2])
-    const warnings = lines.filter((line) => /restart one of the two, or set defaults: '0.4'/.test(line))
-    t.is(warnings.length, 2 * left.length * right.length)
-    await world.stop()
-  })
-
-test("with defaults '0.4', one end of a link that was cut rejoins, although a third node holds refs", async (t) => {
-  const world = new World()
-  const nodes = await mesh(world, 'abc', { defaults: '0.4' })
-  await partition(world, 'a', 'b')
-
-  t.deepEqual(await answers(world, nodes), [3, 3, 3])
-  await world.stop()
-})
-
-test('a node that stays apart rejoins once its last other peer is gone', async (t) => {
+test('one end of a link that was cut rejoins, although a third node holds refs', async (t) => {
   const world = new World()
   const nodes = await mesh(world, 'abc')
   await partition(world, 'a', 'b')
-  await world.time.advance(70_000)
-  await world.during(nodes.pop()!.system.stop())
-  await world.time.advance(3_000)
 
-  t.deepEqual(await answers(world, nodes), [2, 2])
+  t.deepEqual(await answers(world, nodes), [3, 3, 3])
   await world.stop()
 })
 
@@ -100,22 +69,8 @@ test('nodes that were each cut off alone all come back, although they meet each 
   await world.time.advance(4_000)
 
   t.deepEqual(await answers(world, nodes), [5, 5, 5, 5, 5])
-  t.notRegex(rejoined(nodes), /d|e/)
-  await world.stop()
-})
-
-test("before defaults '0.4', a server keeps the refs of its page, and stays apart from a member", async (t) => {
-  const world = new World()
-  const member = await world.node('b', { membership: true })
-  const server = await world.node('a', { expose: [Recorder], seeds: [member.system.address] })
-  const page = await world.page('page', { seeds: ['memory://a'] })
-  server.system.register(Recorder, recorder(server).ref)
-  const ref = await world.during(page.system.find(Recorder))
-  await partition(world, 'a', 'b')
-  await world.time.advance(30_000)
-
-  t.is(rejoined([server, member]), '')
-  t.is(await world.during(ref.ask('echo', 1)), 1)
+  // Once they have met, they are the larger side.
+  t.notRegex(rejoined(nodes), /a/)
   await world.stop()
 })
 
@@ -180,19 +135,6 @@ test('a node that rejoins connects again to a peer that is not its seed', async 
   await world.stop()
 })
 
-test('a node rejoins for a dialler of 0.3, which cannot', async (t) => {
-  const world = new World()
-  const node = await world.node('a')
-  const old = await world.raw('b')
-  await old.join(node.system.address)
-  await partition(world, 'a', 'b')
-
-  t.like((await old.join(node.system.address)).frames[0], { code: 'busy' })
-  t.is(rejoined([node]), 'a')
-  t.like((await old.join(node.system.address)).frames[0], { troupe: 'welcome', uid: node.system.uid })
-  await world.stop()
-})
-
 test('a node without membership rejoins for a member, which stays up', async (t) => {
   const world = new World()
   const member = await world.node('a', { membership: true })
@@ -207,21 +149,9 @@ test('a node without membership rejoins for a member, which stays up', async (t)
   await world.stop()
 })
 
-test('nodes that serve each other do not rejoin for a node of 0.3 that was cut off', async (t) => {
+test('a node with other peers rejoins only for a member that keeps its uid', async (t) => {
   const world = new World()
   const nodes = await mesh(world, 'ab')
-  const old = await world.raw('c')
-  await old.join('memory://a')
-  await partition(world, 'a', 'c')
-
-  t.like((await old.join('memory://a')).frames[0], { code: 'quarantined' })
-  t.is(rejoined(nodes), '')
-  await world.stop()
-})
-
-test("with defaults '0.4', a node with other peers rejoins only for a member that keeps its uid", async (t) => {
-  const world = new World()
-  const nodes = await mesh(world, 'ab', { defaults: '0.4' })
   const member = await world.raw('c')
   const join = async (uid: string) => (await member.join('memory://a', { uid, rules: 'gossip' })).frames[0]
   await join('first')
@@ -238,10 +168,10 @@ test("with defaults '0.4', a node with other peers rejoins only for a member tha
   await world.stop()
 })
 
-test("with defaults '0.4', connected nodes without membership come back to a member from which they were cut off", async (t) => {
+test('connected nodes without membership come back to a member from which they were cut off', async (t) => {
   const world = new World()
   const member = await world.node('a', { membership: true })
-  const outsiders = await mesh(world, 'bc', { seeds: ['memory://a', 'memory://b'], defaults: '0.4' })
+  const outsiders = await mesh(world, 'bc', { seeds: ['memory://a', 'memory://b'] })
   await partition(world, 'a', 'bc')
   await world.time.advance(10_000)
 
@@ -250,25 +180,13 @@ test("with defaults '0.4', connected nodes without membership come back to a mem
   await world.stop()
 })
 
-test("a member without a store rejoins with defaults '0.4'", async (t) => {
+test('a member without a store rejoins', async (t) => {
   const world = new World()
-  const nodes = await mesh(world, 'abc', { membership: true, defaults: '0.4' })
+  const nodes = await mesh(world, 'abc', { membership: true })
   await partition(world, 'a', 'bc')
 
   for (const { system } of nodes) t.is(system.members.filter(({ state }) => state === 'up').length, 3)
   t.deepEqual(await answers(world, nodes), [3, 3, 3])
   t.is(rejoined(nodes), 'a')
-  await world.stop()
-})
-
-test("a member without a store stops with defaults '0.3'", async (t) => {
-  const world = new World()
-  const nodes = await mesh(world, 'abc', { membership: true, defaults: '0.3' })
-  await partition(world, 'a', 'bc')
-
-  t.deepEqual(
-    nodes.map(({ system }) => system.stopped),
-    [true, false, false],
-  )
   await world.stop()
 })

@@ -13,24 +13,19 @@ const MAX_CONNECT_WAIT_MS = 1_000
 
 /** One call of `connect`. It tries until it succeeds, the error is final, or the time is over. */
 export class Connecting {
-  readonly done: Promise<Peer>
+  readonly #outcome = Promise.withResolvers<Peer>()
+  readonly done: Promise<Peer> = this.#outcome.promise
   readonly #remoting: Remoting
   readonly #address: string
   readonly #end: Deadline
   #waitMs: number
   #next: Deadline | null = null
   #lastError: Error | null = null
-  #resolve!: (peer: Peer) => void
-  #reject!: (error: Error) => void
 
   constructor(remoting: Remoting, address: string, timeoutMs: number) {
     this.#remoting = remoting
     this.#address = address
     this.#waitMs = remoting.settings.reconnectMinMs
-    this.done = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
     this.#end = remoting.node.timers.after(timeoutMs, () => {
       this.fail(this.#lastError ?? new DialError(address, `no answer within ${timeoutMs} ms`))
     })
@@ -40,7 +35,7 @@ export class Connecting {
   /** Rejects the call. */
   fail(error: Error): void {
     this.#stop()
-    this.#reject(error)
+    this.#outcome.reject(error)
   }
 
   async #attempt(): Promise<Peer> {
@@ -51,7 +46,7 @@ export class Connecting {
     this.#attempt().then(
       (peer) => {
         this.#stop()
-        this.#resolve(peer)
+        this.#outcome.resolve(peer)
       },
       (thrown) => {
         const error = toError(thrown)

@@ -49,11 +49,7 @@ export class Lanes {
   of(to: To): Lane {
     const last = this.#last
     if (last !== null && last.to === to) return last
-    let lane = this.#byTo.get(keyOf(to))
-    if (lane === undefined) {
-      lane = new Lane(to)
-      this.#byTo.set(keyOf(to), lane)
-    }
+    const lane = this.#byTo.getOrInsertComputed(keyOf(to), () => new Lane(to))
     this.#last = lane
     return lane
   }

@@ -69,8 +69,7 @@ export class Offers {
   add(message: OutgoingMessage, offer: PendingOffer): void {
     const lane = this.#queue.lanes.of(message.to)
     if (!lane.hasOffers && this.#hasRoom(lane) && this.#push(lane, message)) return void offer.accept()
-    const unsent: Unsent = this.#lanes.get(lane) ?? new Map()
-    this.#lanes.set(lane, unsent)
+    const unsent = this.#lanes.getOrInsertComputed(lane, () => new Map())
     message.compact()
     unsent.set(offer, message)
     offer.onStall = (stallMs) => this.#widen(lane, message, stallMs)

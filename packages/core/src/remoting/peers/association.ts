@@ -297,9 +297,8 @@ export class Association {
    * that it sent before has arrived then, and its asks have been refused. A lost connection would leave them in doubt.
    */
   async leave(): Promise<void> {
-    const parted = new Promise<void>((resolve) => {
-      this.#parted = resolve
-    })
+    const { promise: parted, resolve } = Promise.withResolvers<void>()
+    this.#parted = resolve
     this.sender.leave()
     this.#detour?.stop()
     // For this node the peer is gone already.

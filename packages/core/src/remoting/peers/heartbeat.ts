@@ -150,8 +150,8 @@ export class SilenceWatch extends Deadline {
 
   /** @param listener called once @returns ends the wait */
   add(limitMs: number, listener: () => void): () => void {
-    const listeners = this.#listeners.get(limitMs) ?? new Set()
-    this.#listeners.set(limitMs, listeners.add(listener))
+    const listeners = this.#listeners.getOrInsertComputed(limitMs, () => new Set())
+    listeners.add(listener)
     const nowMs = this.#node.runtime.clock.now()
     if (this.queue === null) {
       this.#sinceMs = nowMs

@@ -7,6 +7,7 @@ import {
   ProtocolMismatchError,
   protocol,
   type Ref,
+  stopOnFailure,
 } from '@troupe/core'
 import { isReplied } from '@troupe/core/internal'
 import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
@@ -21,9 +22,12 @@ const A = 'memory://a'
 const B = 'memory://b'
 
 /** Two nodes. `remote` is a ref of b to an actor of a. */
-async function linked(seed = 1): Promise<{ world: World; a: Node; b: Node; remote: Ref<Recorder>; noted: number[] }> {
+async function linked(
+  seed = 1,
+  options = {},
+): Promise<{ world: World; a: Node; b: Node; remote: Ref<Recorder>; noted: number[] }> {
   const world = new World(seed)
-  const [a, b] = await world.pair()
+  const [a, b] = await world.pair(options)
   const { ref, noted } = recorder(a)
   const remote = await world.lend(ref, a, b)
   return { world, a, b, remote, noted }
@@ -39,7 +43,7 @@ test('actors that are linked to those of a node that is down fail with LinkedAct
       context.link(remote)
       return { ping: () => 'pong' }
     }),
-    { name: 'linked' },
+    { name: 'linked', supervise: stopOnFailure },
   )
   await world.time.advance(5)
 
@@ -71,7 +75,7 @@ test('a lost connection is reported as ended, not as a failed attempt', async (t
 
 for (const seed of [1, 2, 3]) {
   test(`watches survive a link lost for less than the grace period, and messages sent meanwhile arrive in order (seed ${seed}) (law 11)`, async (t) => {
-    const { world, a, b, remote, noted } = await linked(seed)
+    const { world, a, b, remote, noted } = await linked(seed, { supervise: stopOnFailure })
     const { reasons } = watcher(b, remote)
     await world.time.advance(5)
 
@@ -752,7 +756,7 @@ slowTest('20,000 system messages wait for a lost peer; with one more it counts a
 
 slowTest('25,000 watches made in one turn are no backlog on an open link', async (t) => {
   const world = new World()
-  const [a, b] = await world.pair()
+  const [a, b] = await world.pair({ supervise: stopOnFailure })
   const remotes: Ref<Recorder>[] = []
   for (let n = 0; n < 5; n++) remotes.push(await world.lend(recorder(a).ref, a, b))
   const watching = actor(protocol<{ go: () => void; gone: () => void }>('many'), (context) => ({

@@ -1,4 +1,4 @@
-import { createHash, createHmac } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import type { CloseCode, Link, Transport } from '@troupe/core'
 import { type ManualRuntime, sealed, sealedBytes, unsealed } from '@troupe/core/testing'
 
@@ -167,7 +167,7 @@ export class RawPeer {
 /** The uid and the key of a client. */
 export function clientOf(key: string): { readonly role: 'client'; readonly uid: string; readonly key: string } {
   const letters = 'useandom-26T198340PX75pxJACKVERYMINDBUSHWOLF_GQZbfghjklqvwyzrict'
-  const digest = createHash('sha256').update(key).digest()
+  const digest = hash('sha256', key, 'buffer')
   return { role: 'client', uid: Array.from(digest.subarray(0, 21), (byte) => letters[byte % 64]).join(''), key }
 }
 

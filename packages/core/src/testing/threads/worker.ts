@@ -20,7 +20,8 @@ function define(id: string, overdueHandlerMs: number, options: object = {}) {
         where: () => (isMainThread ? 0 : threadId),
         echo: (value) => value,
         args: () => args,
-        async childRestarts() {
+        smallBuffer: () => ({ bytes: Buffer.from('key') }),
+        async childSurvives() {
           const child = ctx.spawn(actor('child', () => ({ parse: (text: string): boolean => JSON.parse(text) })))
           child.tell('parse', '{')
           return child.ask('parse', 'true').catch(() => false)
