@@ -1,7 +1,7 @@
 /** The flags of main.ts and server.ts. The first value of each flag is its default. */
 import { parseArgs } from 'node:util'
 import {
-  type BalancingChoice,
+  type BalancingStrategy,
   HashBalancing,
   LeastConnections,
   LeastLoaded,
@@ -11,7 +11,7 @@ import {
   TwoChoices,
 } from 'troupe/strategies/balancing'
 import {
-  type EvictionPolicyName,
+  type EvictionPolicy,
   evictionPolicies,
   WriteAround,
   WriteBehind,
@@ -27,8 +27,8 @@ import {
 } from 'troupe/strategies/replication'
 
 export interface Strategies {
-  readonly balancing: BalancingChoice
-  readonly eviction: EvictionPolicyName
+  readonly balancing: BalancingStrategy
+  readonly eviction: EvictionPolicy
   readonly writes: WriteStrategy
   readonly replication: ReplicationStrategy
 }
@@ -40,14 +40,14 @@ export interface Flags extends Strategies {
 }
 
 const BALANCING = {
-  'round-robin': () => new RoundRobin(),
-  random: () => new RandomChoice(),
-  'least-connections': () => new LeastConnections(),
-  'least-loaded': () => new LeastLoaded(),
-  'two-choices': () => new TwoChoices(),
-  'peak-ewma': () => new PeakEwma(),
-  hash: () => new HashBalancing(),
-} satisfies Record<string, BalancingChoice>
+  'round-robin': RoundRobin,
+  random: RandomChoice,
+  'least-connections': LeastConnections,
+  'least-loaded': LeastLoaded,
+  'two-choices': TwoChoices,
+  'peak-ewma': PeakEwma,
+  hash: HashBalancing,
+}
 const WRITES = { through: WriteThrough, around: WriteAround, behind: WriteBehind }
 const REPLICATION = {
   'primary-backup': PrimaryBackup,
@@ -85,8 +85,8 @@ export function parseFlags(args: readonly string[]): Flags {
     on: chosen('on'),
     kill: chosen('kill'),
     verbose: values.verbose ?? false,
-    balancing: BALANCING[chosen('balancing')],
-    eviction: chosen('eviction'),
+    balancing: new BALANCING[chosen('balancing')](),
+    eviction: evictionPolicies[chosen('eviction')](),
     writes: new WRITES[chosen('writes')](),
     replication: new REPLICATION[chosen('replication')](),
   }

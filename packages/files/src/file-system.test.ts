@@ -390,7 +390,7 @@ slowTest('a slow upload keeps its blocks, although others are deleted meanwhile'
 
 const nodes = ['s1', 's2', 's3', 's4', 's5']
 const ids = ['a', 'b', 'c', 'd', 'e', 'f']
-const placement = new RendezvousSharding(nodes)
+const placement = new RendezvousSharding({ shards: nodes })
 const order = (id: string): string[] => placement.owners(id, nodes.length)
 
 const inventories = fc

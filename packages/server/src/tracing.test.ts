@@ -244,7 +244,7 @@ test('admit sees the values of its HTTP request, and its enterWith does not reac
 const QUEUES = {
   'a node': (_system, service) => node(service, { maxInFlight: 1 }),
   'a balancer': (system, service) =>
-    balancer({ strategy: () => new RoundRobin(), targets: [system.spawn(service)], maxInFlight: 1 }),
+    balancer({ strategy: new RoundRobin(), targets: [system.spawn(service)], maxInFlight: 1 }),
 }
 
 for (const [name, inFront] of Object.entries(QUEUES))
@@ -263,7 +263,7 @@ test('a hedged request keeps its trace and baggage', async (t) => {
   const { seen, look } = observer()
   const service = actor('stuck', (ctx) => ({ quick: () => {}, work: (request) => look(request) ?? ctx.reply() }))
   const targets = [system.spawn(service), system.spawn(service)]
-  const front = system.spawn(balancer({ strategy: () => new RoundRobin(), targets, idempotent: 'all', hedge: {} }))
+  const front = system.spawn(balancer({ strategy: new RoundRobin(), targets, idempotent: 'all', hedge: {} }))
   for (let i = 0; i < 200; i++) await within(runtime, front.ask('quick'), 1_000)
 
   await each((request) => t.throwsAsync(front.ask('work', request)))
@@ -342,7 +342,7 @@ for (const Strategy of [LeastLoaded, Prequal])
     const { system, each } = await start(t)
     const { seen, look } = observer()
     const target = system.spawn(node(slowService(look)), { name: Strategy.name })
-    const front = system.spawn(balancer({ strategy: (random) => new Strategy(random), targets: [target] }))
+    const front = system.spawn(balancer({ strategy: new Strategy(), targets: [target] }))
 
     // The first answers tell the balancer that its target reports its load.
     for (let round = 0; round < 2; round++) await each((request) => front.ask('work', request))
@@ -355,7 +355,7 @@ for (const Strategy of [LeastLoaded, Prequal])
 test('a trace crosses the broadcast of a pool', async (t) => {
   const { system, each } = await start(t)
   const { seen, look } = observer()
-  const workers = system.spawn(pool(slowService(look), { size: 2, strategy: () => new RoundRobin() }))
+  const workers = system.spawn(pool(slowService(look), { size: 2, strategy: new RoundRobin() }))
 
   await each((request) => workers.ask('$broadcast', ['work', request]))
 

@@ -29,12 +29,16 @@ function lru() {
   }
 }
 
-const ranges = () => RangeSharding.split(['a', 'm'], ['low', 'middle', 'high'])
+const ranges = () => new RangeSharding({ points: ['a', 'm'], shards: ['low', 'middle', 'high'] })
 
 evictionContract(test, 'lru over keys', lru)
 shardingContract(test, 'ranges', ranges)
-shardingContract(test, 'lists with a default', () => new ListSharding({ low: ['a', 'b'], high: ['z'] }, 'other'))
-shardingContract(test, 'rendezvous hashing', () => new RendezvousSharding(['a', 'b', 'c']))
+shardingContract(
+  test,
+  'lists with a default',
+  () => new ListSharding({ lists: { low: ['a', 'b'], high: ['z'] }, defaultShard: 'other' }),
+)
+shardingContract(test, 'rendezvous hashing', () => new RendezvousSharding({ shards: ['a', 'b', 'c'] }))
 replicationContract(test, 'asynchronous replication', () => new Asynchronous(), { replicas: 3, survives: 0 })
 replicationContract(test, 'primary-backup replication', () => new PrimaryBackup(), { replicas: 3, survives: 1 })
 replicationContract(test, 'synchronous replication', () => new Synchronous(), { replicas: 3, survives: 2 })

@@ -321,7 +321,7 @@ const bank = actor(Bank, (ctx) => ({
 }))
 
 const supervise = oneForOne({ decide: () => 'resume' })
-const learning = { strategy: () => new LeastConnections() }
+const learning = { strategy: new LeastConnections() }
 
 /** Actors that others ask in place of a bank. */
 const between: Record<string, (system: ActorSystem, to: Ref<Bank>) => Ref<Bank>> = {
@@ -501,7 +501,6 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
 
   activePassive: strategies.activePassive,
   fenced: (odd) => strategies.fenced(definition, odd),
-  appoint: (odd) => strategies.appoint([], 1, odd),
   PrimaryBackup: (odd) => new strategies.PrimaryBackup(odd),
   QuorumRegister: (odd) => new strategies.QuorumRegister(odd),
   exposed: (odd) => core.createSystem({ name: 'b', expose: [core.exposed(core.protocol('some'), odd)] }),
@@ -509,7 +508,6 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
   registerReplica: strategies.registerReplica,
   replicaGroup: (odd) => strategies.replicaGroup(system, 'group', () => ({}) as never, odd),
   sharded: (odd) => strategies.sharded(core.protocol('none'), odd),
-  replica: (odd) => strategies.replica(new strategies.Synchronous(), () => ({}) as never, odd),
 }
 
 /** Options within options, and those of methods. */
@@ -807,11 +805,11 @@ const keys = (count: number): string[] => Array.from({ length: count }, (_, i) =
 test('shardings and their routers reject missing and invalid arguments by name', (t) => {
   const none = undefined as never
   for (const [make, option] of [
-    [() => new RendezvousSharding('abc' as never), 'shards'],
+    [() => new RendezvousSharding({ shards: 'abc' as never }), 'shards'],
     [() => new RangeSharding(none), 'ranges'],
-    [() => new ColumnSharding({}, none), 'defaultGroup'],
+    [() => new ColumnSharding({ groups: {}, defaultGroup: none }), 'defaultGroup'],
     [() => shardedStore({} as never, none), 'strategy'],
-    [() => shardedStore(new RendezvousSharding(['a']), none), 'refs'],
+    [() => shardedStore(new RendezvousSharding({ shards: ['a'] }), none), 'refs'],
     [() => columnTable(none, none), 'strategy'],
   ] as const)
     t.throws(make, { instanceOf: InvalidOptionError, message: new RegExp(`option "${option}"`) })
@@ -820,19 +818,19 @@ test('shardings and their routers reject missing and invalid arguments by name',
 test('rendezvous: a new shard takes its share of the keys, and no other key moves', async (t) => {
   await fc.assert(
     fc.property(fc.integer({ min: 1, max: 12 }), fc.array(fc.string(), { maxLength: 200 }), (count, some) => {
-      const before = new RendezvousSharding(ids(count))
-      const after = new RendezvousSharding(ids(count + 1))
+      const before = new RendezvousSharding({ shards: ids(count) })
+      const after = new RendezvousSharding({ shards: ids(count + 1) })
       return some.every((key) => after.owner(key) === before.owner(key) || after.owner(key) === `shard-${count}`)
     }),
   )
-  const nine = new RendezvousSharding(ids(9))
-  const ten = new RendezvousSharding(ids(10))
+  const nine = new RendezvousSharding({ shards: ids(9) })
+  const ten = new RendezvousSharding({ shards: ids(10) })
   const moved = keys(20_000).filter((key) => nine.owner(key) !== ten.owner(key))
   t.true(Math.abs(moved.length / 2_000 - 1) < 0.1, `${moved.length} of 20,000 moved, 2,000 would be ideal`)
 })
 
 slowTest('rendezvous: 10 shards share 100,000 keys within 4 % of the average', (t) => {
-  const sharding = new RendezvousSharding(ids(10))
+  const sharding = new RendezvousSharding({ shards: ids(10) })
   const held = new Map<string, number>()
   for (const key of keys(100_000)) held.set(sharding.owner(key), (held.get(sharding.owner(key)) ?? 0) + 1)
 
@@ -843,9 +841,9 @@ slowTest('rendezvous: 10 shards share 100,000 keys within 4 % of the average', (
 test('rendezvous: owners are distinct shards, and the second one owns the key when the first is removed', async (t) => {
   await fc.assert(
     fc.property(fc.integer({ min: 2, max: 9 }), fc.string(), (count, key) => {
-      const sharding = new RendezvousSharding(ids(count))
+      const sharding = new RendezvousSharding({ shards: ids(count) })
       const owners = sharding.owners(key, 3)
-      const without = new RendezvousSharding(ids(count).filter((shard) => shard !== owners[0]))
+      const without = new RendezvousSharding({ shards: ids(count).filter((shard) => shard !== owners[0]) })
       return (
         owners.length === Math.min(3, count) &&
         new Set(owners).size === owners.length &&
@@ -854,10 +852,10 @@ test('rendezvous: owners are distinct shards, and the second one owns the key wh
       )
     }),
   )
-  const reversed = new RendezvousSharding(ids(5).reverse())
-  t.true(keys(100).every((key) => reversed.owner(key) === new RendezvousSharding(ids(5)).owner(key)))
-  t.throws(() => new RendezvousSharding(['a', 'a']), { instanceOf: InvalidOptionError })
-  t.throws(() => new RendezvousSharding([]), { instanceOf: InvalidOptionError })
+  const reversed = new RendezvousSharding({ shards: ids(5).reverse() })
+  t.true(keys(100).every((key) => reversed.owner(key) === new RendezvousSharding({ shards: ids(5) }).owner(key)))
+  t.throws(() => new RendezvousSharding({ shards: ['a', 'a'] }), { instanceOf: InvalidOptionError })
+  t.throws(() => new RendezvousSharding({ shards: [] }), { instanceOf: InvalidOptionError })
 })
 
 const text = fc.string({ maxLength: 3 })
@@ -871,7 +869,7 @@ const splits = fc
 test('range: the ranges cover each key once, and each key is in the range of its owner', async (t) => {
   await fc.assert(
     fc.property(splits, text, (points, key) => {
-      const sharding = RangeSharding.split(points, ids(points.length + 1))
+      const sharding = new RangeSharding({ points, shards: ids(points.length + 1) })
       const all = sharding.ranges('', null)
       const tiles = all.every(({ start }, i) => start === (i === 0 ? '' : all[i - 1]!.end)) && all.at(-1)!.end === null
       const holders = all.filter(({ start, end }) => start <= key && (end === null || key < end))
@@ -884,7 +882,7 @@ test('range: the ranges cover each key once, and each key is in the range of its
 test('range: a scan covers exactly the shards that may have a key of it, in order', async (t) => {
   await fc.assert(
     fc.property(splits, text, fc.option(text), fc.array(text, { maxLength: 40 }), (points, start, end, some) => {
-      const sharding = RangeSharding.split(points, ids(points.length + 1))
+      const sharding = new RangeSharding({ points, shards: ids(points.length + 1) })
       const ranges = sharding.ranges(start, end)
       const inside = some.filter((key) => key >= start && (end === null || key < end))
       const ascending = ranges.every(({ start: from }, i) => i === 0 || ranges[i - 1]!.end === from)
@@ -892,19 +890,24 @@ test('range: a scan covers exactly the shards that may have a key of it, in orde
       return ascending && needed && inside.every((key) => ranges.some(({ shard }) => shard === sharding.owner(key)))
     }),
   )
-  t.deepEqual(RangeSharding.split(['m'], ['a', 'b']).ranges('k', 'm'), [{ shard: 'a', start: 'k', end: 'm' }])
+  t.deepEqual(new RangeSharding({ points: ['m'], shards: ['a', 'b'] }).ranges('k', 'm'), [
+    { shard: 'a', start: 'k', end: 'm' },
+  ])
 })
 
 test('range: gaps, unsorted ranges and repeated shards are rejected', (t) => {
   t.throws(() => new RangeSharding([{ start: 'a', shard: 'x' }]), { instanceOf: InvalidOptionError })
-  t.throws(() => RangeSharding.split(['b', 'a'], ids(3)), { instanceOf: InvalidOptionError })
-  t.throws(() => RangeSharding.split(['a'], ids(3)), { instanceOf: InvalidOptionError, message: /2 ids/ })
-  t.throws(() => RangeSharding.split(['a'], ['x', 'x']), { instanceOf: InvalidOptionError })
+  t.throws(() => new RangeSharding({ points: ['b', 'a'], shards: ids(3) }), { instanceOf: InvalidOptionError })
+  t.throws(() => new RangeSharding({ points: ['a'], shards: ids(3) }), {
+    instanceOf: InvalidOptionError,
+    message: /2 ids/,
+  })
+  t.throws(() => new RangeSharding({ points: ['a'], shards: ['x', 'x'] }), { instanceOf: InvalidOptionError })
 })
 
 for (const [name, strategy] of [
-  ['rendezvous', new RendezvousSharding(ids(3))],
-  ['range', RangeSharding.split(['key/3', 'key/6'], ids(3))],
+  ['rendezvous', new RendezvousSharding({ shards: ids(3) })],
+  ['range', new RangeSharding({ points: ['key/3', 'key/6'], shards: ids(3) })],
 ] as const) {
   test(`a store over ${name} shards behaves like one map, in scans too`, async (t) => {
     const { runtime, system, counted } = await stage()
@@ -930,14 +933,16 @@ test('range: a scan returns 200,000 rows of one shard', async (t) => {
   const { runtime, system } = await stage()
   const rows = Array.from({ length: 200_000 }, (_, value) => ({ key: `${value}`, value }))
   const shard = actor(KeyValue, () => ({ get: () => 0, put: () => {}, delete: () => false, scan: () => rows }))
-  const store = system.spawn(shardedStore(RangeSharding.split([], ['only']), { only: system.spawn(shard) }))
+  const store = system.spawn(
+    shardedStore(new RangeSharding({ points: [], shards: ['only'] }), { only: system.spawn(shard) }),
+  )
   t.is((await within(runtime, store.ask('scan', {}))).length, rows.length)
 })
 
 test('range: a scan sends no message to shards outside its range or behind its limit', async (t) => {
   const { runtime, system, counted, messages } = await stage()
   const shards = Object.fromEntries(ids(3).map((id) => [id, counted(system.spawn(keyValueShard<number>()))]))
-  const store = system.spawn(shardedStore(RangeSharding.split(['b', 'c'], ids(3)), shards))
+  const store = system.spawn(shardedStore(new RangeSharding({ points: ['b', 'c'], shards: ids(3) }), shards))
   for (const key of ['a1', 'a2', 'b1', 'c1']) await within(runtime, store.ask('put', { key, value: 1 }))
   const before = messages()
 
@@ -949,7 +954,7 @@ test('range: a scan sends no message to shards outside its range or behind its l
 
 test('column: a projection sends one message to each group with a requested column, and none to others', async (t) => {
   const { runtime, system, counted, messages } = await stage()
-  const strategy = new ColumnSharding({ names: ['first', 'last'], sizes: ['height'] }, 'rest')
+  const strategy = new ColumnSharding({ groups: { names: ['first', 'last'], sizes: ['height'] }, defaultGroup: 'rest' })
   const groups = Object.fromEntries(strategy.groups.map((group) => [group, counted(system.spawn(columnGroup()))]))
   const table = system.spawn(columnTable(strategy, groups))
   await within(runtime, table.ask('put', { key: 'k', columns: { first: 'A', last: 'B', height: 1, other: true } }))
@@ -973,7 +978,9 @@ test('column: a write that reaches only some of its groups fails with the outcom
   const { runtime, system } = await stage()
   const names = system.spawn(columnGroup())
   const rest = system.spawn(columnGroup())
-  const table = system.spawn(columnTable(new ColumnSharding({ names: ['first'] }, 'rest'), { names, rest }))
+  const table = system.spawn(
+    columnTable(new ColumnSharding({ groups: { names: ['first'] }, defaultGroup: 'rest' }), { names, rest }),
+  )
   await within(runtime, system.stop(rest))
 
   const failed = { outcome: 'failed', reason: 'refused', cause: { causeCode: 'ASK_NOT_SENT' } }
@@ -989,9 +996,15 @@ test('a column in two groups, a shard without a ref and a ref without a shard ar
   const { system } = await stage()
   const ref = system.spawn(keyValueShard())
 
-  t.throws(() => new ColumnSharding({ a: ['x'], b: ['x'] }, 'rest'), { message: /"x" is also in "a"/ })
-  t.throws(() => shardedStore(new RendezvousSharding(['a', 'b']), { a: ref }), { message: /"b" is missing/ })
-  t.throws(() => shardedStore(new RendezvousSharding(['a']), { a: ref, b: ref }), { message: /"b" is unknown/ })
+  t.throws(() => new ColumnSharding({ groups: { a: ['x'], b: ['x'] }, defaultGroup: 'rest' }), {
+    message: /"x" is also in "a"/,
+  })
+  t.throws(() => shardedStore(new RendezvousSharding({ shards: ['a', 'b'] }), { a: ref }), {
+    message: /"b" is missing/,
+  })
+  t.throws(() => shardedStore(new RendezvousSharding({ shards: ['a'] }), { a: ref, b: ref }), {
+    message: /"b" is unknown/,
+  })
 })
 
 test('a message whose shard cannot be found is rejected, and the next ones are answered', async (t) => {
@@ -999,7 +1012,9 @@ test('a message whose shard cannot be found is rejected, and the next ones are a
   const shard = system.spawn(keyValueShard<number>())
   const owner = (key: string): string => (key === 'odd' ? 'nobody' : key.toLowerCase() && 'a')
   const store = system.spawn(shardedStore({ name: 'own', shards: ['a'], owner }, { a: shard }))
-  const table = system.spawn(columnTable(new ColumnSharding({}, 'a'), { a: system.spawn(columnGroup()) }))
+  const table = system.spawn(
+    columnTable(new ColumnSharding({ groups: {}, defaultGroup: 'a' }), { a: system.spawn(columnGroup()) }),
+  )
   const refused = (answer: Promise<unknown>) => t.throwsAsync(within(runtime, answer), { code: 'ASK_FAILED' })
   const odd = undefined as never
   await within(runtime, store.ask('put', { key: 'k', value: 1 }))

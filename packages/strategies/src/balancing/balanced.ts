@@ -6,7 +6,7 @@ import { type Askable, type Choices, Chooser, type OutcomeListener } from './cho
 import { NoRouteesError } from './errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from './key-of-payload.ts'
 import { RecentErrors } from './recent-errors.ts'
-import { type BalancingChoice, chosen, isChoice } from './strategy.ts'
+import { type BalancingChoice, isStrategy, withRandom } from './strategy.ts'
 import { placeOfRef, type WeightedTarget } from './targets/member.ts'
 import { MissingHandlers } from './targets/missing-handlers.ts'
 import { areTargets } from './targets/target-set.ts'
@@ -50,7 +50,7 @@ export function balanced(
   strategy: BalancingChoice,
   owner: BalancedOwner,
 ): Balanced<AnyProtocol> {
-  const expected = isChoice(strategy)
+  const expected = isStrategy(strategy)
   if (expected !== null) throw new InvalidOptionError('balanced', 'strategy', expected, strategy)
   if (!owner?.clock || !owner.random)
     throw new InvalidOptionError('balanced', 'owner', "an actor's context, or { clock, random }", owner)
@@ -79,7 +79,7 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     const { clock, random } = owner
     this.#clock = clock
     this.#owner = owner
-    this.#chooser = new Chooser<BalancedTarget>(chosen(strategy, random), clock, this)
+    this.#chooser = new Chooser<BalancedTarget>(withRandom(strategy, random), clock, this)
     const log = this.#chooser.strategy.byKey === true ? logOf(owner) : undefined
     const advice = 'send a string, or an object with a `key`'
     this.#key = log === undefined ? keyOfPayload : warnOfMissingKeys(keyOfPayload, log, advice)

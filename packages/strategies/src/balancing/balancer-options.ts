@@ -7,7 +7,7 @@ import { type LimitOptions, Limits } from './resilience/limits.ts'
 import { type EjectOptions, OutlierEjection } from './resilience/outlier-ejection.ts'
 import { RetryBudget, type RetryBudgetOptions } from './resilience/retry-budget.ts'
 import { SlowStart, type SlowStartOptions } from './resilience/slow-start.ts'
-import { type BalancingChoice, isChoice } from './strategy.ts'
+import { type BalancingChoice, isStrategy } from './strategy.ts'
 import { Affinity, type AffinityOptions } from './targets/affinity.ts'
 import type { WeightedTarget } from './targets/member.ts'
 import { areTargets, isProtocol } from './targets/target-set.ts'
@@ -117,7 +117,7 @@ export function balancerSettings<P>(options: BalancerOptions<P>): BalancerSettin
   requireOptions(
     'balancer',
     options,
-    { strategy: isChoice },
+    { strategy: isStrategy },
     {
       targets: areTargets,
       follow: isProtocol,

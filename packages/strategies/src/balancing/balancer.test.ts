@@ -118,7 +118,7 @@ test("equal keys go to the same target; chance comes from the balancer's own str
   const { runtime, system, worker } = await stage()
   const targets = ['a', 'b', 'c'].map((name) => worker(name).spawn())
   const byKey = system.spawn(balancer<Work>({ strategy: new HashBalancing(), targets, key: () => 'same' }))
-  const byChance = system.spawn(balancer<Work>({ strategy: (random) => new RandomChoice(random), targets }))
+  const byChance = system.spawn(balancer<Work>({ strategy: new RandomChoice(), targets }))
 
   const same = await within(runtime, Promise.all(Array.from({ length: 9 }, () => byKey.ask('who'))))
   const mixed = await within(runtime, Promise.all(Array.from({ length: 40 }, () => byChance.ask('who'))))

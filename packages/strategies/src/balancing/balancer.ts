@@ -25,7 +25,7 @@ import { type KeyFinder, keyBy, warnOfMissingKeys } from './key-of-payload.ts'
 import { Request } from './requests/request.ts'
 import { Sender, type SenderMessages } from './requests/sender.ts'
 import type { Limited, Usage } from './resilience/limits.ts'
-import { type BalancingStrategy, chosen } from './strategy.ts'
+import { type BalancingStrategy, withRandom } from './strategy.ts'
 import type { Standing, WeightedTarget } from './targets/member.ts'
 import {
   asTarget,
@@ -108,7 +108,7 @@ export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerC
   const definition = actor(
     token,
     (ctx) => {
-      const started = new Balancer(ctx, chosen(options.strategy, ctx.random), settings)
+      const started = new Balancer(ctx, withRandom(options.strategy, ctx.random), settings)
       for (const target of options.targets ?? []) started.$add(target)
       if (options.follow !== undefined) subscribeTo(ctx, options.follow)
       return started

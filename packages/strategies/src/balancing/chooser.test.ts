@@ -38,6 +38,7 @@ import {
 } from './index.ts'
 import { ServiceMeter } from './node.ts'
 import { ErrorLoad, RecentErrors } from './recent-errors.ts'
+import { withRandom } from './strategy.ts'
 
 interface Desk {
   /** Answers the number of the desk. */
@@ -94,7 +95,7 @@ test('balanced learns from reports of nodes, and accepts their rejections, as a 
     }))
     return system.spawn(node(slow))
   })
-  const ref = balanced<Desk>(nodes, (random) => new LeastLoaded(random), owner)
+  const ref = balanced<Desk>(nodes, () => new LeastLoaded(), owner)
   await within(runtime, ref.ask('work', 'makes it ask who reports'))
   const others = Array.from({ length: 10 }, () => nodes[0]!.ask('work', 'of others'))
   await runtime.settle()
@@ -206,7 +207,7 @@ test('service time is busy time divided by answers, for one request at a time an
 
 test('a node with more load than assumed rejects a request unseen, and another node gets it at once', async (t) => {
   const { runtime, system, desks, nodes, finish } = await loadStage(2)
-  const front = system.spawn(balancer<LoadDesk>({ strategy: (random) => new LeastLoaded(random), targets: nodes }))
+  const front = system.spawn(balancer<LoadDesk>({ strategy: new LeastLoaded(), targets: nodes }))
   await finish([front.ask('work', 'makes it ask who reports')])
 
   // Others come to the one, then to the other: the balancer cannot know.
@@ -236,7 +237,7 @@ test('a target that was too busy to report its load when it joined is asked agai
     $serve: () => [heard.push('$serve'), 0, 5],
   }))
   const targets = [system.spawn(starting) as unknown as Ref<LoadDesk>]
-  const front = system.spawn(balancer<LoadDesk>({ strategy: (random) => new LeastLoaded(random), targets }))
+  const front = system.spawn(balancer<LoadDesk>({ strategy: new LeastLoaded(), targets }))
 
   await within(runtime, Promise.all([front.ask('work', '1'), front.ask('work', '2')]))
   t.deepEqual(heard, ['$load', 'work', 'work'])
@@ -247,7 +248,10 @@ test('a target that was too busy to report its load when it joined is asked agai
 
 test('a target that answers every message with a list is not taken for a node', async (t) => {
   for (const rows of [[], ['row'], ['row', 1], ['row', 1, null], [3, 5]]) {
-    for (const strategy of [(random: Random) => new LeastLoaded(random), (random: Random) => new Prequal(random)]) {
+    for (const strategy of [
+      (random: Random) => withRandom(new LeastLoaded(), random),
+      (random: Random) => withRandom(new Prequal(), random),
+    ]) {
       const { runtime, system } = await loadStage(0)
       let asked = 0
       const table = actor<Record<never, never>>({ id: 'table' }, (ctx) => ({
@@ -326,7 +330,7 @@ test('a pool sees the load of its routees without a message, whichever actor it 
       },
     }
   })
-  const front = system.spawn(pool(slow, { size: 4, strategy: (random) => new LeastLoaded(random) }))
+  const front = system.spawn(pool(slow, { size: 4, strategy: new LeastLoaded() }))
   await within(runtime, front.ask('work', 'makes it ask who reports'))
   const { routees } = await within(runtime, front.ask('$report'))
   const busy = routees.slice(1).map(({ ref }) => ref as Ref<LoadDesk>)
@@ -394,13 +398,13 @@ const Work = protocol<Work>('work')
 
 const strategies: Record<string, (random: Random) => BalancingStrategy> = {
   'least connections': () => new LeastConnections(),
-  'two choices': (random) => new TwoChoices(random),
-  'least request': (random) => new LeastRequest(random),
-  'peak ewma': (random) => new PeakEwma(random),
-  'least loaded': (random) => new LeastLoaded(random),
-  prequal: (random) => new Prequal(random),
+  'two choices': () => new TwoChoices(),
+  'least request': () => new LeastRequest(),
+  'peak ewma': () => new PeakEwma(),
+  'least loaded': () => new LeastLoaded(),
+  prequal: () => new Prequal(),
   'bounded ring hash': () => new BoundedRingHash(),
-  zones: () => new Zones({ zones: ['here'], within: () => new LeastConnections() }),
+  zones: () => new Zones({ zones: ['here'], within: new LeastConnections() }),
 }
 type Front = Pick<Ref<Work>, 'ask'>
 type Strategy = (random: Random) => BalancingStrategy

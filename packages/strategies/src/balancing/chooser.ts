@@ -85,8 +85,7 @@ export class Chooser<T extends Askable> {
     this.#clock = clock
     this.#choices = choices
     this.#hearsReports = strategy.learnsFrom === 'reports'
-    // Errors have never changed the `inFlight` of a strategy that declares no feedback.
-    this.#errorLoad = (strategy.learnsFrom ?? 'nothing') === 'nothing' ? null : new ErrorLoad()
+    this.#errorLoad = strategy.learnsFrom === 'nothing' ? null : new ErrorLoad()
   }
 
   /**

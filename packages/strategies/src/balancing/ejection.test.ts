@@ -102,7 +102,7 @@ for (const [way, handle] of Object.entries(REFUSALS))
 
 test('rejections eject a target under any strategy, but not if all targets return them, or only a hot key gets them', async (t) => {
   const reject = rejecting('SOLD_OUT')
-  t.is(await run(reject, { strategy: (random) => new LeastLoaded(random) }), 1)
+  t.is(await run(reject, { strategy: new LeastLoaded() }), 1)
   t.is(await run(reject, { strategy: new HashBalancing() }), 1)
   t.is(await run(reject, { others: reject }), 0)
   const handle = (ctx, key) => (key === 'hot' ? reject(ctx) : 1)

@@ -32,7 +32,7 @@ async function start({ count = 3, updated = 1, quoteMs = 10 } = {}) {
 const STRATEGIES = {
   RoundRobin: () => new RoundRobin(),
   LeastConnections: () => new LeastConnections(),
-  LeastLoaded: (random) => new LeastLoaded(random),
+  LeastLoaded: () => new LeastLoaded(),
   HashBalancing: () => new HashBalancing(),
 }
 

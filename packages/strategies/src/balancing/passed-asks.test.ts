@@ -71,10 +71,9 @@ async function passesOnlyUnhandled(t, host, layout, quotes) {
 
 for (const [kind, host] of Object.entries(HOSTS)) {
   const title = `a balancer passes on no ask for which a handler has run in ${kind}`
-  const some = ['not-sent unhandled', 'quoted']
   for (const isRemote of [false, true])
     test(`${title}, remote: ${isRemote}`, (t) => passesOnlyUnhandled(t, host, { isRemote }, ['quoted']))
   for (const older of ['front', 'back'])
-    test(`${title}, with a ${older} node of 0.4.0 [release]`, async (t) =>
-      passesOnlyUnhandled(t, host, { isRemote: true, [older]: await previousRelease() }, some))
+    test(`${title}, with a ${older} node of the previous release [release]`, async (t) =>
+      passesOnlyUnhandled(t, host, { isRemote: true, [older]: await previousRelease() }, ['quoted']))
 }

@@ -67,8 +67,6 @@ export interface BalancingStrategy {
    * report their load do so with each answer, and when `probe` returns them.
    */
   readonly learnsFrom?: Feedback
-  /** @internal Makes `nothing` the default, for the strategies that have been released without `learnsFrom`. */
-  readonly ignoresLoad?: boolean
   /** Whether equal keys go to the same target. A target that returns after an outage then gets each key back once. */
   readonly byKey?: boolean
   /**
@@ -120,8 +118,8 @@ export interface BalancingStrategy {
 
 export type Feedback = 'nothing' | 'answers' | 'reports'
 
-export function feedbackOf({ learnsFrom, ignoresLoad = false }: BalancingStrategy): Feedback {
-  return learnsFrom ?? (ignoresLoad ? 'nothing' : 'answers')
+export function feedbackOf({ learnsFrom }: BalancingStrategy): Feedback {
+  return learnsFrom ?? 'answers'
 }
 
 export function copyForZone(strategy: BalancingStrategy): BalancingStrategy {
@@ -130,19 +128,16 @@ export function copyForZone(strategy: BalancingStrategy): BalancingStrategy {
   return copy?.constructor === strategy.constructor ? copy : strategy
 }
 
-/** A strategy, or a function that creates one for each balancer. */
-export type BalancingChoice = BalancingStrategy | ((random: Random) => BalancingStrategy)
+/** The value of the option `strategy`. */
+export type BalancingChoice = BalancingStrategy
 
 /** Checks the option `strategy`. */
-export function isChoice(value: unknown): string | null {
-  // A class is a function too. Rejected here, it does not fail at its first use.
-  if (typeof value === 'function' && typeof value.prototype?.pick !== 'function') return null
+export function isStrategy(value: unknown): string | null {
   return is.objectWith('a strategy, such as new RoundRobin()', 'pick')(value)
 }
 
 /** @param random the random numbers of the actor that uses the strategy */
-export function chosen(choice: BalancingChoice, random: Random): BalancingStrategy {
-  const strategy = typeof choice === 'function' ? choice(random) : choice
+export function withRandom<S extends BalancingStrategy>(strategy: S, random: Random): S {
   strategy.useRandom?.(random)
   return strategy
 }

@@ -22,7 +22,7 @@ export interface ValueOptions {
   readonly tags?: readonly string[]
 }
 
-/** No read strategy accepts such a value, and it removes the previous one from a store. Troupe 0.4.0 treats it alike. */
+/** No read strategy accepts such a value, and it removes the previous one from a store. */
 export const NOT_KEPT: ValueOptions = { ttlMs: Number.NEGATIVE_INFINITY }
 
 /**

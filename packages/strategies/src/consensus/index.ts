@@ -1,4 +1,3 @@
-export type { Accept, AcceptorReading, AcceptorVerdict, Prepare } from '../released.ts'
 export {
   type AcceptorEntry,
   type AcceptorStorage,

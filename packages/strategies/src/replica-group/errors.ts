@@ -7,7 +7,7 @@ export class GroupConflictError extends TroupeError {
   readonly code = 'GROUP_CONFLICT'
 }
 
-/** An operation of `replicaGroups` cannot finish, because the group has no quorum, is too slow, or has nodes of an older release. */
+/** An operation of `replicaGroups` cannot finish, because the group has no quorum or is too slow. */
 export class GroupUnavailableError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.GroupUnavailableError')
   override readonly name = 'GroupUnavailableError'

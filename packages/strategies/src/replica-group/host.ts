@@ -139,7 +139,7 @@ export class Host {
     this.#roster.publish(reports[0]!)
     this.#route(reports)
     const primary = primaryOf(replica.view, reports)
-    const comparing = this.#roster.hosts.find(({ report }) => report === primary && report.codeVersion !== undefined)
+    const comparing = this.#roster.hosts.find(({ report }) => report === primary)
     this.#comparison.tick(comparing?.host)
     if (primary !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
     this.#departure?.tick(reports, this.#aliveMs)
@@ -203,7 +203,7 @@ export class Host {
       this.#controller = leading && new Controller(this.#ctx, this.#settings, leading.member, leading.ref)
     if (leading === null) return
     const versioned = this.#versions.tick(view!, this.#reports, leading)
-    // A node of 0.4.0 does not know that it is outdated.
+    // A node may not have seen yet that it is outdated.
     const reports = this.#reports.map((one) =>
       isOutdated(versioned, one.codeVersion) ? { ...one, isEligible: false } : one,
     )

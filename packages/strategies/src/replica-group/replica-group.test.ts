@@ -3,7 +3,7 @@ import { DiskFailedError } from '@troupe/core'
 import { readinessOf } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { Asynchronous, Majority, PrimaryBackup, replica, replicaGroup, Synchronous } from '../replication/index.ts'
+import { Asynchronous, Majority, PrimaryBackup, replicaGroup, Synchronous } from '../replication/index.ts'
 
 const STRATEGIES = [new Majority(), new PrimaryBackup(), new Synchronous(), new Asynchronous()]
 const bothBackups = { name: 'both', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }
@@ -678,7 +678,6 @@ test('replicaGroup rejects wrong arguments with a way out', async (t) => {
   rejects(list(), {}, /a function that returns/)
   rejects(() => ({ ...list(), apply: async () => {} }), {}, /synchronous/)
   rejects(() => ({ ...list(), snapshot: () => ({ f() {} }) }), {}, /function/)
-  t.throws(() => replica(ofKeyspaces, list), { message: /new Synchronous\(\)/ })
 })
 
 function list(mustFail = () => false) {

@@ -19,7 +19,7 @@ export interface GroupRecord {
   readonly former?: string
 }
 
-/** Format 2 is that of a state with a version above 1, which 0.4.0 would take for its own. */
+/** Format 2 is that of a state with a version above 1. */
 const FORMAT = 2
 const KEY = 'group'
 /** Begins the id of a replica that a restore creates. Its files are written before the record names it. */

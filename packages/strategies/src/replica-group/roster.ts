@@ -7,7 +7,7 @@ import type { Report } from './view.ts'
 /** The messages of a group's actor on each node. Only `$exchange`, `$digests` and the orders of operators cross nodes. */
 export interface HostMessages extends OperatorMessages {
   $exchange: (sent: Numbered & { readonly from: Ref<HostMessages> }) => Numbered
-  /** Sent to the primary, unless that runs 0.4.0. */
+  /** Sent to the primary. */
   $digests: (sent: SentDigests) => void
   $hosts: (reachable: readonly Ref<HostMessages>[]) => void
   $tick: () => void

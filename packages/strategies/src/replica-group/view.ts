@@ -22,7 +22,7 @@ export interface ReplicaId {
   readonly node: string
   readonly address: string
   readonly isDurable: boolean
-  /** Absent if its node has named none, or runs 0.4.0. */
+  /** Absent if its node has named none. */
   readonly zone?: string
 }
 
@@ -77,7 +77,7 @@ export interface View extends ViewId {
   readonly ancestors: readonly Ancestor[]
   /** The version of the user's state, and whether the primary can lower it. Absent while that is 1. */
   readonly state?: { readonly version: number; readonly canDowngrade: boolean }
-  /** Absent until an operator drains a node. A primary of 0.4.0 keeps it, but ignores it. */
+  /** Absent until an operator drains a node. */
   readonly drained?: readonly Drain[]
 }
 
@@ -99,10 +99,10 @@ export interface Report extends ReplicaId {
   readonly isEligible: boolean
   /** `waiting`: it stops, or is to hold no replica. `overdue`: its stop can wait no longer for a replacement. */
   readonly stop: 'none' | 'waiting' | 'overdue'
-  /** The number of its replicas of other groups. Absent in 0.4.0. */
-  readonly load?: number
-  /** The version of the user's code. Absent in 0.4.0. */
-  readonly codeVersion?: number
+  /** The number of its replicas of other groups. */
+  readonly load: number
+  /** The version of the user's code. */
+  readonly codeVersion: number
   readonly givenUp?: GivenUp
 }
 

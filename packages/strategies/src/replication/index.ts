@@ -1,15 +1,4 @@
 export { query } from '@troupe/core/internal'
-export {
-  type Append,
-  type Appended,
-  compareStamps,
-  type Install,
-  type LogEntry,
-  type RegisterListing,
-  type RegisterReading,
-  type RegisterWrite,
-  type View,
-} from '../released.ts'
 export { GroupConflictError, GroupUnavailableError } from '../replica-group/errors.ts'
 export type { ReplicaGroup } from '../replica-group/front.ts'
 export {
@@ -33,9 +22,8 @@ export type { VersionedMachine } from '../replica-group/programs/state-machine.t
 export type { VersionOptions } from '../replica-group/programs/versions.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'
 export type { ReplicaGroupStatus } from '../replica-group/status.ts'
-export { type Appointment, type AppointOptions, appoint } from './appoint.ts'
 export { diskEntries } from './disk-entries.ts'
-export { EntriesDamagedError, NotAppointedError, NotPrimaryError, NotReplicatedError } from './errors.ts'
+export { EntriesDamagedError } from './errors.ts'
 export type { Guarantee } from './guarantee.ts'
 export type { Entries, EntryStorage } from './kept-entries.ts'
 export {
@@ -51,10 +39,7 @@ export {
   registerReplica,
 } from './quorum-register.ts'
 export type { RegisterEntry, Stamp } from './register-entry.ts'
-export { type ReplicaOptions, replica } from './replica.ts'
-export { type BackupStatus, type QueryableReplica, Replica, type ReplicaStatus } from './replica-protocol.ts'
 export { NoMajorityError } from './replica-set.ts'
-export type { Position } from './replication-log.ts'
 export type { StateMachine } from './state-machine.ts'
 export {
   Asynchronous,

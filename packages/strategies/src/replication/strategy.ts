@@ -11,7 +11,7 @@ export interface ReplicationStrategy {
 
 /** The options of the built-in strategies. A keyspace reads them, and so does a replica group that lacks the option of that name. */
 export interface ReplicationOptions {
-  /** The number of replicas, from 1 to 9. Default 3, or 2 for a keyspace with `Synchronous` or `Asynchronous`. `replica` ignores it. */
+  /** The number of replicas, from 1 to 9. Default 3, or 2 for a keyspace with `Synchronous` or `Asynchronous`. */
   readonly copies?: number
 }
 
@@ -36,7 +36,7 @@ export type BuiltInReplication = PrimaryBackup | Synchronous | Asynchronous | Ma
 const COPIES = { copies: is.integer(1, 9) }
 
 const READS =
-  'A read from the primary reflects every acknowledged write, unless another primary has since been appointed.'
+  'A read from the primary reflects every acknowledged write, unless another primary has since been elected.'
 
 /**
  * The primary waits for `acks` backups. The write fails if too few acknowledge it.
@@ -57,7 +57,7 @@ export class PrimaryBackup implements ReplicationStrategy {
       acknowledged: `The primary and ${some} have it in memory.`,
       reads: READS,
       losesWhen:
-        'The primary and every backup that has the write are lost, or a backup without the write is appointed primary.',
+        'The primary and every backup that has the write are lost, or a backup without the write becomes primary.',
     }
   }
 
@@ -68,7 +68,7 @@ export class PrimaryBackup implements ReplicationStrategy {
 
 /**
  * The primary waits for all current backups. A `replicaGroup` continues without a backup that is silent or lags, while it has a
- * majority. With `replica`, such a backup blocks writes until it returns or is removed.
+ * majority.
  */
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
@@ -137,13 +137,12 @@ export class Majority implements ReplicationStrategy {
   }
 }
 
-/** The class for each `name`. Those of the functions of `troupe/data`, which only keyspaces take, are included. */
+/** The class for each `name`. */
 const CLASSES: ReadonlyMap<unknown, string> = new Map([
   ['primary-backup', 'PrimaryBackup'],
   ['synchronous', 'Synchronous'],
   ['asynchronous', 'Asynchronous'],
   ['majority', 'Majority'],
-  ['consensus', 'Majority'],
 ])
 
 /** It does not use `instanceof`, because a program may have loaded several copies of Troupe. */

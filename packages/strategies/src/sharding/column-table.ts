@@ -14,7 +14,7 @@ import { checkKey } from '../check-key.ts'
 import { answerLater } from '../relay.ts'
 import { refsOf } from './sharded.ts'
 import { deadline } from './sharded-store.ts'
-import { checked, hasOption } from './strategy.ts'
+import { checked } from './strategy.ts'
 
 /** A table of rows by key, whose columns are split into groups. */
 export interface ColumnTable {
@@ -135,18 +135,11 @@ export function columnGroup(): Actor<ColumnGroup> {
   )
 }
 
-type Groups = Readonly<Record<string, readonly string[]>>
-
 export interface ColumnShardingOptions {
   /** The columns of each group. */
-  readonly groups: Groups
+  readonly groups: Readonly<Record<string, readonly string[]>>
   /** The group of all other columns: one of `groups`, or another one. */
   readonly defaultGroup: string
-}
-
-/** A group may be named `groups`. */
-function isOptions(given: ColumnShardingOptions | Groups): given is ColumnShardingOptions {
-  return hasOption(given, 'groups') && !Array.isArray(given.groups)
 }
 
 /**
@@ -161,12 +154,10 @@ export class ColumnSharding {
   readonly #groupOf = new Map<string, string>()
 
   /** @throws {InvalidOptionError} when a column is in two groups */
-  constructor(options: ColumnShardingOptions)
-  constructor(groups: Groups, defaultGroup: string)
-  constructor(first: ColumnShardingOptions | Groups, second?: string) {
-    const { groups, defaultGroup } = isOptions(first)
-      ? checked('ColumnSharding', first, 'groups', 'defaultGroup')
-      : { groups: first, defaultGroup: second }
+  constructor(options: ColumnShardingOptions) {
+    const { groups, defaultGroup } = checked('ColumnSharding', options, 'groups', 'defaultGroup')
+    if (typeof groups !== 'object' || groups === null || Array.isArray(groups))
+      throw new InvalidOptionError('ColumnSharding', 'groups', "columns by group, such as { login: ['email'] }", groups)
     if (typeof defaultGroup !== 'string')
       throw new InvalidOptionError('ColumnSharding', 'defaultGroup', 'the name of a group', defaultGroup)
     for (const [group, columns] of Object.entries(groups)) {

@@ -1,11 +1,9 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checked, hasOption, type ShardingStrategy } from './strategy.ts'
-
-type Lists = Readonly<Record<string, readonly string[]>>
+import { checked, type ShardingStrategy } from './strategy.ts'
 
 export interface ListShardingOptions {
   /** The values of each shard. */
-  readonly lists: Lists
+  readonly lists: Readonly<Record<string, readonly string[]>>
   /** The shard of all other values: one of `lists`, or another one. Without it, they are rejected. */
   readonly defaultShard?: string | undefined
 }
@@ -24,12 +22,8 @@ export class ListSharding implements ShardingStrategy {
   readonly #defaultShard: string | undefined
 
   /** @throws {InvalidOptionError} when there is no list, or a value is in two lists */
-  constructor(options: ListShardingOptions)
-  constructor(lists: Lists, defaultShard?: string)
-  constructor(first: ListShardingOptions | Lists, second?: string) {
-    const { lists, defaultShard } = isOptions(first)
-      ? checked('ListSharding', first, 'lists', 'defaultShard')
-      : { lists: first, defaultShard: second }
+  constructor(options: ListShardingOptions) {
+    const { lists, defaultShard } = checked('ListSharding', options, 'lists', 'defaultShard')
     const entries = typeof lists === 'object' && lists !== null && !Array.isArray(lists) ? Object.entries(lists) : []
     if (entries.length === 0 || !entries.every(([, values]) => isList(values)))
       throw new InvalidOptionError('ListSharding', 'lists', "strings by shard, such as { europe: ['de'] }", lists)
@@ -59,11 +53,6 @@ export class ListSharding implements ShardingStrategy {
       throw new InvalidOptionError('ListSharding', 'lists', `disjoint, but "${value}" is also in "${other}"`, shard)
     this.#owners.set(value, shard)
   }
-}
-
-/** A shard may be named `lists`. */
-function isOptions(given: ListShardingOptions | Lists): given is ListShardingOptions {
-  return hasOption(given, 'lists') && !Array.isArray(given.lists)
 }
 
 function isList(values: unknown): boolean {

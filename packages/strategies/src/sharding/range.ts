@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checked, hasOption, type ShardingStrategy, type ShardRange } from './strategy.ts'
+import { checked, type ShardingStrategy, type ShardRange } from './strategy.ts'
 
 export interface RangeShardingOptions {
   /** The keys at which shards are split, ascending: `['m']` makes two, for the keys before 'm' and from 'm' on. */
@@ -7,8 +7,6 @@ export interface RangeShardingOptions {
   /** The ids of the shards in the order of their keys: one more than `points`. */
   readonly shards: readonly string[]
 }
-
-type Ranges = readonly { readonly start: string; readonly shard: string }[]
 
 /**
  * Assigns ranges of keys to shards. Each shard owns the keys from its start to that of the next one, so a scan only
@@ -23,33 +21,22 @@ export class RangeSharding implements ShardingStrategy {
   /** The start of each shard, sorted. The first is the empty string. */
   readonly #starts: readonly string[]
 
-  /**
-   * @param options may also list the start of each shard, ascending; the first one is the empty string
-   * @throws {InvalidOptionError} when the first start is missing, the order is wrong, or a start or a shard is
-   *   repeated
-   */
-  constructor(options: RangeShardingOptions | Ranges) {
-    const ranges = hasOption(options, 'points')
-      ? rangesOf(checked('RangeSharding', options, 'points', 'shards'))
-      : options
-    const ascending =
-      Array.isArray(ranges) && ranges.every(({ start }, i) => (i === 0 ? start === '' : ranges[i - 1]!.start < start))
-    if (!ascending || ranges.length === 0)
+  /** @throws {InvalidOptionError} when the order is wrong, or a point or a shard is repeated */
+  constructor(options: RangeShardingOptions) {
+    const { points, shards } = checked('RangeSharding', options, 'points', 'shards')
+    if (!Array.isArray(points) || !points.every((point, i) => (points[i - 1] ?? '') < point))
       throw new InvalidOptionError(
         'RangeSharding',
-        'ranges',
-        "sorted by start, with the first range starting at ''",
-        ranges,
+        'points',
+        "ascending keys that are not empty, such as ['m']",
+        points,
       )
-    this.#starts = ranges.map(({ start }) => start)
-    this.shards = ranges.map(({ shard }) => shard)
-    if (new Set(this.shards).size < this.shards.length)
-      throw new InvalidOptionError('RangeSharding', 'ranges', 'one range for each shard', ranges)
-  }
-
-  /** The same as `new RangeSharding({ points, shards })`. */
-  static split(points: readonly string[], shards: readonly string[]): RangeSharding {
-    return new RangeSharding({ points, shards })
+    if (!Array.isArray(shards) || shards.length !== points.length + 1)
+      throw new InvalidOptionError('RangeSharding', 'shards', `${points.length + 1} ids, one more than points`, shards)
+    if (new Set(shards).size < shards.length)
+      throw new InvalidOptionError('RangeSharding', 'shards', 'unique ids', shards)
+    this.#starts = ['', ...points]
+    this.shards = [...shards]
   }
 
   owner(key: string): string {
@@ -83,11 +70,4 @@ export class RangeSharding implements ShardingStrategy {
     }
     return low
   }
-}
-
-function rangesOf({ points, shards }: RangeShardingOptions): Ranges {
-  if (!Array.isArray(points)) throw new InvalidOptionError('RangeSharding', 'points', "keys, such as ['m']", points)
-  if (shards?.length !== points.length + 1)
-    throw new InvalidOptionError('RangeSharding', 'shards', `${points.length + 1} ids, one more than points`, shards)
-  return ['', ...points].map((start, i) => ({ start, shard: shards[i]! }))
 }

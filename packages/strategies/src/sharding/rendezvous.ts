@@ -1,5 +1,5 @@
 import { hash32, InvalidOptionError } from '@troupe/core'
-import { checked, hasOption } from './strategy.ts'
+import { checked } from './strategy.ts'
 
 /**
  * Assigns each key to the shard with the highest hash of key and shard. Every caller finds the same owner without a
@@ -17,8 +17,8 @@ export class RendezvousSharding {
   readonly #seeds: readonly number[]
 
   /** @param options `shards`: ids in any order @throws {InvalidOptionError} when there is none, or one is repeated */
-  constructor(options: { readonly shards: readonly string[] } | readonly string[]) {
-    const shards = hasOption(options, 'shards') ? checked('RendezvousSharding', options, 'shards').shards : options
+  constructor(options: { readonly shards: readonly string[] }) {
+    const { shards } = checked('RendezvousSharding', options, 'shards')
     const distinct = new Set(shards)
     // A string passes the other checks: it has distinct letters.
     if (!Array.isArray(shards) || distinct.size === 0 || distinct.size < shards.length)

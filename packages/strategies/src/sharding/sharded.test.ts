@@ -10,7 +10,7 @@ const Diary = protocol('diary')
 const NAMES = ['low', 'high']
 const OWNERS = [...'abcdwxyz']
 const keys = { note: ({ owner }) => owner, notesOf: (owner) => owner }
-const byRange = RangeSharding.split(['m'], NAMES)
+const byRange = new RangeSharding({ points: ['m'], shards: NAMES })
 
 function diaryOn(notes) {
   return {
@@ -32,7 +32,11 @@ async function start(t, strategy) {
   return { system, shards, warnings, diary: system.spawn(sharded(Diary, { strategy, shards, keys })) }
 }
 
-for (const strategy of [new RendezvousSharding(NAMES), byRange, new ListSharding({ low: ['a', 'z'] }, 'high')]) {
+for (const strategy of [
+  new RendezvousSharding({ shards: NAMES }),
+  byRange,
+  new ListSharding({ lists: { low: ['a', 'z'] }, defaultShard: 'high' }),
+]) {
   test(`sharded sends the messages of a key to its shard in their order, by ${strategy.name}`, async (t) => {
     const { diary, shards } = await start(t, strategy)
     for (const n of upTo(20)) for (const owner of OWNERS) diary.tell('note', { owner, n })
@@ -56,7 +60,7 @@ test('sharded fails the keys of a stopped shard as not sent, and gives them to n
 })
 
 test('sharded rejects a message without a key or a shard, logs it for a tell, and continues', async (t) => {
-  const { diary, warnings } = await start(t, new ListSharding({ low: ['a'], high: ['z'] }))
+  const { diary, warnings } = await start(t, new ListSharding({ lists: { low: ['a'], high: ['z'] } }))
 
   await t.throwsAsync(diary.ask('owners'), { message: /listed in `keys`.*owners/ })
   await t.throwsAsync(diary.ask('note', { n: 1 }), { message: /key of note.*a string.*undefined/ })
@@ -81,12 +85,12 @@ test('sharded and ListSharding reject invalid options', async (t) => {
     [withOptions({ shards: { ...shards, low: actor(Diary, () => ({})) } }), /a ref for each shard/],
     [withOptions({ keys: (payload) => payload.owner }), /a function for each message/],
     [withOptions({ keys: { note: 'owner' } }), /a function for each message/],
-    [() => new ListSharding({ low: ['a'], high: ['a'] }), /"a" is also in "low"/],
-    [() => new ListSharding({ low: 'a' }), /strings by shard/],
-    [() => new ListSharding({ low: [1] }), /strings by shard/],
-    [() => new ListSharding([['a']]), /strings by shard/],
-    [() => new ListSharding({}), /strings by shard/],
-    [() => new ListSharding({ low: ['a'] }, { default: 'low' }), /the name of a shard/],
+    [() => new ListSharding({ lists: { low: ['a'], high: ['a'] } }), /"a" is also in "low"/],
+    [() => new ListSharding({ lists: { low: 'a' } }), /strings by shard/],
+    [() => new ListSharding({ lists: { low: [1] } }), /strings by shard/],
+    [() => new ListSharding({ lists: [['a']] }), /strings by shard/],
+    [() => new ListSharding({ lists: {} }), /strings by shard/],
+    [() => new ListSharding({ lists: { low: ['a'] }, defaultShard: { default: 'low' } }), /the name of a shard/],
   ])
     t.throws(call, { instanceOf: InvalidOptionError, message })
 })

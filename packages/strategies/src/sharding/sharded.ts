@@ -35,7 +35,7 @@ type KeyOf = (payload: unknown) => unknown
  * ```ts
  * const sales = system.spawn(
  *   sharded(Office, {
- *     strategy: RangeSharding.split(['m'], ['stalls', 'balcony']),
+ *     strategy: new RangeSharding({ points: ['m'], shards: ['stalls', 'balcony'] }),
  *     shards: { stalls, balcony },
  *     keys: { sell: ({ seat }) => seat, guestOf: (seat) => seat },
  *   }),
@@ -53,7 +53,7 @@ export function sharded(protocol: Protocol<object>, options: ShardedOptions<obje
     throw new InvalidOptionError('sharded', 'protocol', 'created by protocol(...)', protocol)
   const where = `sharded "${protocol.id}"`
   requireOptions(where, options, {
-    strategy: is.objectWith('a sharding strategy, such as new RendezvousSharding(names)', 'owner'),
+    strategy: is.objectWith('a sharding strategy, such as new RendezvousSharding({ shards: names })', 'owner'),
     shards: isRecordOf('an object with a ref for each shard', (ref) => ref instanceof ActorRef),
     keys: isRecordOf('an object with a function for each message', (keyOf) => typeof keyOf === 'function'),
   })

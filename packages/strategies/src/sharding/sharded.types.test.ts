@@ -9,7 +9,7 @@ interface Bank {
   total: () => number
 }
 const Bank = protocol<Bank>('bank')
-const strategy = new RendezvousSharding(['a', 'b'])
+const strategy = new RendezvousSharding({ shards: ['a', 'b'] })
 
 async function typedCalls(
   system: ActorSystem,

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
+import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 
 /** Assigns keys to shards. A strategy is immutable: create another one for other shards. */
 export interface ShardingStrategy {
@@ -23,13 +23,15 @@ export interface ShardRange {
   readonly end: string | null
 }
 
-/** Tells the options of a strategy from the list that programs of 0.4.0 and earlier pass instead. */
-export function hasOption<K extends string>(given: unknown, name: K): given is Readonly<Record<K, unknown>> {
-  return typeof given === 'object' && given !== null && Object.hasOwn(given, name)
-}
-
-/** Rejects other options than `names`. The strategy checks their values. @throws {UnknownOptionError} */
+/** Rejects other options than `names`. The strategy checks their values. @throws {InvalidOptionError | UnknownOptionError} */
 export function checked<O extends object>(strategy: string, options: O, ...names: readonly (keyof O & string)[]): O {
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw new InvalidOptionError(
+      strategy,
+      'options',
+      `an object, as in new ${strategy}({ ${names.join(', ')} })`,
+      options,
+    )
   checkOptions(strategy, options, Object.fromEntries(names.map((name) => [name, is.anything])))
   return options
 }

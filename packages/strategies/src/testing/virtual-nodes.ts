@@ -1,4 +1,4 @@
-// Nodes on virtual time and a simulated network, of this release or of 0.4.0.
+// Nodes on virtual time and a simulated network, of this release or of the previous one.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -40,16 +40,17 @@ export function virtualNodes(): VirtualNodes {
 
 let previous: Promise<Release> | null = null
 
-/** The exports of 0.4.0 for actors, caches, balancers and replicas. */
+/** The exports of the previous release for actors, caches, balancers and replicas. */
 export function previousRelease(): Promise<Release> {
-  previous ??= loadRelease('9c5509b1')
+  previous ??= loadRelease()
   return previous
 }
 
-async function loadRelease(commit: string): Promise<Release> {
+async function loadRelease(): Promise<Release> {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'))
   const file = join(folder, 'all.ts')
   const entries = ['core', 'strategies/caching', 'strategies/balancing', 'strategies/replication']
   writeFileSync(file, entries.map((name) => `export * from '@troupe/${name}'`).join('\n'))
-  return import(await releasedProgram(file, folder, commit)).finally(() => rmSync(folder, { recursive: true }))
+  const release = await import(await releasedProgram(file, folder)).finally(() => rmSync(folder, { recursive: true }))
+  return { ...release, createSystem: (options: object) => release.createSystem({ ...options, defaults: '0.5' }) }
 }

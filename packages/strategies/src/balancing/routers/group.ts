@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import { inFrontOf } from '@troupe/core/hooks/internal'
 import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
-import { isChoice } from '../strategy.ts'
+import { isStrategy } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'
 import {
   areTargets,
@@ -51,7 +51,7 @@ interface Inner extends GroupControl<AnyProtocol>, RouterNotices, Listings {}
 export function group<P>(targets: GroupTargets<P>, options: RouterOptions): Actor<P & GroupControl<P>>
 export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions): Actor<GroupControl<AnyProtocol>> {
   const follow = checkTargets(targets)
-  requireOptions('group', options, { strategy: isChoice }, routerChecks)
+  requireOptions('group', options, { strategy: isStrategy }, routerChecks)
   const token: Protocol<Inner> = { id: follow?.id ?? 'group' }
   const definition = actor(
     token,

@@ -9,7 +9,7 @@ const STRATEGIES = [
   () => new LeastConnections(),
   () => new RoundRobin(),
   () => new LeastConnections(),
-  (random) => new LeastLoaded(random),
+  () => new LeastLoaded(),
   () => new JumpHash(),
 ]
 const HOUR_MS = 3_600_000

@@ -20,7 +20,7 @@ import { hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troup
 import { defined } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
-import { isChoice } from '../strategy.ts'
+import { isStrategy } from '../strategy.ts'
 import { Router, type RouterControl, type RouterNotices, type RouterOptions, routerChecks } from './router.ts'
 
 /** How a pool chooses, how many routees it has, and what happens when one ends. */
@@ -92,7 +92,7 @@ export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptio
   requireOptions(
     'pool',
     options,
-    { size: is.integer(1), strategy: isChoice },
+    { size: is.integer(1), strategy: isStrategy },
     {
       ...routerChecks,
       args: is.anything,

@@ -66,7 +66,7 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
   'equal keys go to the same routee, and the router passes its own Random': async (t, { runtime }, start) => {
     const byKey = start(3, { strategy: new HashBalancing() })
     const byOwnKey = start(3, { strategy: new HashBalancing(), key: (name) => name })
-    const byChance = start(3, { strategy: (random) => new RandomChoice(random) })
+    const byChance = start(3, { strategy: new RandomChoice() })
     const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`)
     const ask = (router: AnyRouter): Promise<number[]> =>
       within(runtime, Promise.all(keys.map((key) => router.ask('keyed', { key }))))

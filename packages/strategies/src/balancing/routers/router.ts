@@ -24,7 +24,7 @@ import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'
-import { type BalancingChoice, chosen, feedbackOf } from '../strategy.ts'
+import { type BalancingChoice, feedbackOf, withRandom } from '../strategy.ts'
 import type { Member } from '../targets/member.ts'
 import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 
@@ -106,7 +106,7 @@ export class Router {
   ) {
     this.targets = new TargetSet(ctx)
     this.#ctx = ctx
-    this.#chooser = new Chooser(chosen(strategy, ctx.random), ctx.clock, this.targets)
+    this.#chooser = new Chooser(withRandom(strategy, ctx.random), ctx.clock, this.targets)
     // The next idle thread is the one with the least connections, so the queue only delays that strategy's choice.
     this.queue = (this.#chooser.strategy.name === 'least-connections' && queueFor?.(ctx.self)) || null
     this.#key = this.#chooser.strategy.byKey === true ? warnOfMissingKeys(key, ctx.log) : key

@@ -641,7 +641,7 @@ const strategies: Record<string, () => BalancingStrategy> = {
   'bounded ring hash': () => new BoundedRingHash(),
   'jump hash': () => new JumpHash(),
   maglev: () => new Maglev({ tableSize: 1_009 }),
-  zones: () => new Zones({ zones: ['near'], within: () => new RingHash() }),
+  zones: () => new Zones({ zones: ['near'], within: new RingHash() }),
   aperture: () => new Aperture({ caller: 1, callers: 3, minTargets: 2, within: new RingHash() }),
 }
 

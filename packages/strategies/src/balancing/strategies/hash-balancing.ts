@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { type BalancingStrategy, placeOf, type Target } from '../strategy.ts'
+import { type BalancingStrategy, type Feedback, placeOf, type Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 
 /**
@@ -14,8 +14,7 @@ import { RoundRobin } from './round-robin.ts'
 export class HashBalancing implements BalancingStrategy {
   readonly name = 'hash'
   readonly byKey = true
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #keyless = new RoundRobin()
   #list: readonly Target[] = []
   /** One hash function for each target. */

@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'
 
@@ -15,8 +15,7 @@ import { elsewhere, Seats } from './seats.ts'
 export class JumpHash implements BalancingStrategy {
   readonly name = 'jump-hash'
   readonly byKey = true
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #keyless = new RoundRobin()
   readonly #seats = new Seats((members) => members.length)
 

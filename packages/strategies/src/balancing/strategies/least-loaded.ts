@@ -7,7 +7,7 @@ import {
   SAMPLES,
   type Target,
 } from '../strategy.ts'
-import { Chance, type ChanceArguments, type NoOptions } from './chance.ts'
+import { Chance, type NoOptions } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 
 /** The record of one target. */
@@ -88,16 +88,16 @@ export class LeastLoaded implements BalancingStrategy {
   #serviceMs = 0
   #atMost = Number.POSITIVE_INFINITY
 
-  constructor(...given: ChanceArguments<NoOptions>) {
-    this.#chance = new Chance('LeastLoaded', given, {})
+  constructor(options?: NoOptions) {
+    this.#chance = new Chance('LeastLoaded', options, {})
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): LeastLoaded {
-    return new LeastLoaded(...this.#chance.again)
+    return new LeastLoaded(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {

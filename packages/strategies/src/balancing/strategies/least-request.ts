@@ -1,7 +1,7 @@
 import { is, type Random } from '@troupe/core'
 import { power } from '@troupe/core/internal'
 import type { BalancingStrategy, Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import { Chance } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 import { lesserOfTwo } from './two-choices.ts'
 
@@ -28,17 +28,17 @@ export class LeastRequest implements BalancingStrategy {
   #areEqual = true
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<LeastRequestOptions>) {
-    this.#chance = new Chance('LeastRequest', given, { bias: is.number(0) })
+  constructor(options?: LeastRequestOptions) {
+    this.#chance = new Chance('LeastRequest', options, { bias: is.number(0) })
     this.#bias = this.#chance.options.bias ?? 1
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): LeastRequest {
-    return new LeastRequest(...this.#chance.again)
+    return new LeastRequest(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {

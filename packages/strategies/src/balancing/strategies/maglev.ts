@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'
 
@@ -20,8 +20,7 @@ export interface MaglevOptions {
 export class Maglev implements BalancingStrategy {
   readonly name = 'maglev'
   readonly byKey = true
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #options: MaglevOptions
   readonly #keyless = new RoundRobin()
   readonly #seats: Seats<Uint16Array>

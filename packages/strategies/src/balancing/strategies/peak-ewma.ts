@@ -1,6 +1,6 @@
 import { is, type Random } from '@troupe/core'
 import { type BalancingStrategy, MIN_SERVICE_MS, type Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import { Chance } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 import { drawTwo } from './two-choices.ts'
 
@@ -35,8 +35,8 @@ export class PeakEwma implements BalancingStrategy {
   readonly #latencies = new PerTarget<Latency>(() => ({ ms: 0, atMs: 0 }))
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<PeakEwmaOptions>) {
-    this.#chance = new Chance('PeakEwma', given, { decayMs: is.number(1) })
+  constructor(options?: PeakEwmaOptions) {
+    this.#chance = new Chance('PeakEwma', options, { decayMs: is.number(1) })
     this.#decayMs = this.#chance.options.decayMs ?? 10_000
   }
 
@@ -45,11 +45,11 @@ export class PeakEwma implements BalancingStrategy {
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): PeakEwma {
-    return new PeakEwma(...this.#chance.again)
+    return new PeakEwma(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {

@@ -1,6 +1,6 @@
 import { is, type Random } from '@troupe/core'
 import { type BalancingStrategy, type LoadReport, MIN_SERVICE_MS, type Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import { Chance } from './chance.ts'
 
 /** The number of probes, and the use of reports. */
 export interface PrequalOptions {
@@ -46,15 +46,14 @@ export class Prequal implements BalancingStrategy {
   #owed = 0
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<PrequalOptions>) {
+  constructor(options: PrequalOptions = {}) {
     const { probesPerRequest, poolSize, maxAgeMs, coldQuantile } = DEFAULTS
-    this.#chance = new Chance('Prequal', given, {
+    this.#chance = new Chance('Prequal', options, {
       probesPerRequest: is.number(0),
       poolSize: is.integer(1),
       maxAgeMs: is.number(1),
       coldQuantile: is.number(0, 1),
     })
-    const { options } = this.#chance
     this.#settings = {
       probesPerRequest: options.probesPerRequest ?? probesPerRequest,
       poolSize: options.poolSize ?? poolSize,
@@ -64,11 +63,11 @@ export class Prequal implements BalancingStrategy {
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): Prequal {
-    return new Prequal(...this.#chance.again)
+    return new Prequal(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[], _key: string | undefined, nowMs: number): T | undefined {

@@ -1,6 +1,6 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance } from './chance.ts'
 
 /** How the targets are drawn. */
 export interface RandomChoiceOptions {
@@ -14,8 +14,7 @@ export interface RandomChoiceOptions {
  */
 export class RandomChoice implements BalancingStrategy {
   readonly name: string
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #chance: Chance<RandomChoiceOptions>
   readonly #weighted: boolean
   #list: readonly Target[] = []
@@ -23,19 +22,19 @@ export class RandomChoice implements BalancingStrategy {
   #sums: number[] = []
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<RandomChoiceOptions>) {
-    this.#chance = new Chance('RandomChoice', given, { weighted: is.boolean })
+  constructor(options?: RandomChoiceOptions) {
+    this.#chance = new Chance('RandomChoice', options, { weighted: is.boolean })
     const { weighted = false } = this.#chance.options
     this.#weighted = weighted
     this.name = weighted ? 'weighted-random' : 'random'
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): RandomChoice {
-    return new RandomChoice(...this.#chance.again)
+    return new RandomChoice(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {

@@ -1,5 +1,5 @@
 import { checkOptions, hash32, is } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { Seats } from './seats.ts'
 
@@ -26,8 +26,7 @@ const SEATS = 2 ** 20
 export class RingHash implements BalancingStrategy {
   readonly name = 'ring-hash'
   readonly byKey = true
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #options: RingHashOptions
   readonly #keyless = new RoundRobin()
   readonly #seats: Seats<Float64Array>

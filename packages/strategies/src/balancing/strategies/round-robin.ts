@@ -1,6 +1,6 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance } from './chance.ts'
 
 export interface RoundRobinOptions {
   /** Starts at a random target, so that balancers that start together do not use the same targets at the same time. Default false. */
@@ -12,24 +12,23 @@ export interface RoundRobinOptions {
  */
 export class RoundRobin implements BalancingStrategy {
   readonly name = 'round-robin'
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #chance: Chance<RoundRobinOptions>
   #drawsStart: boolean
   #next = 0
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<RoundRobinOptions>) {
-    this.#chance = new Chance('RoundRobin', given, { randomStart: is.boolean })
-    this.#drawsStart = this.#chance.options.randomStart ?? this.#chance.isGiven
+  constructor(options?: RoundRobinOptions) {
+    this.#chance = new Chance('RoundRobin', options, { randomStart: is.boolean })
+    this.#drawsStart = this.#chance.options.randomStart ?? false
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): RoundRobin {
-    return new RoundRobin(...this.#chance.again)
+    return new RoundRobin(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {

@@ -24,18 +24,17 @@ import {
   Zones,
 } from '../index.ts'
 import { ServiceMeter } from '../node.ts'
-import { chosen } from '../strategy.ts'
+import { withRandom } from '../strategy.ts'
 import { jump } from './jump-hash.ts'
 import { tableOf } from './maglev.ts'
 import { zoneShares } from './zones.ts'
 
-const seeded = () => new SeededRandom(1)
 balancingContract(test, 'round robin', () => new RoundRobin())
 balancingContract(test, 'round robin from anywhere', () => new RoundRobin(seeded()))
 balancingContract(test, 'weighted', () => new Weighted())
 balancingContract(test, 'weighted from anywhere', () => new Weighted(seeded()))
-balancingContract(test, 'random', () => new RandomChoice(seeded()))
-balancingContract(test, 'weighted random', () => new RandomChoice(seeded(), { weighted: true }))
+balancingContract(test, 'random', () => new RandomChoice())
+balancingContract(test, 'weighted random', () => new RandomChoice({ weighted: true }))
 balancingContract(test, 'least connections', () => new LeastConnections())
 balancingContract(test, 'two choices', () => new TwoChoices(seeded()))
 balancingContract(test, 'least request', () => new LeastRequest(seeded()))
@@ -99,8 +98,8 @@ test('weighted: each target gets exactly its weight in every round of all weight
 
 test('random: 100,000 picks fit the weights by chi-square, below the 99.9 % point', (t) => {
   const targets = [1, 2, 3, 4, 10].map((weight, i) => ({ id: `${i}`, weight, inFlight: 0 }))
-  const uniform = deal(new RandomChoice(new SeededRandom(7)), targets, 100_000)
-  const weighted = deal(new RandomChoice(new SeededRandom(7), { weighted: true }), targets, 100_000)
+  const uniform = deal(withRandom(new RandomChoice(), new SeededRandom(7)), targets, 100_000)
+  const weighted = deal(withRandom(new RandomChoice({ weighted: true }), new SeededRandom(7)), targets, 100_000)
 
   t.true(chiSquare(uniform, [1, 1, 1, 1, 1]) < 18.47)
   t.true(chiSquare(weighted, [1, 2, 3, 4, 10]) < 18.47)
@@ -162,11 +161,11 @@ test('balancers that start together do not pick the same targets in step', (t) =
     new Set(Array.from({ length: 100 }, (_, seed) => make(seed).pick(targets, undefined, 0))).size
 
   t.is(
-    firsts((seed) => new RoundRobin(new SeededRandom(seed))),
+    firsts((seed) => withRandom(new RoundRobin({ randomStart: true }), new SeededRandom(seed))),
     10,
   )
   t.is(
-    firsts((seed) => new Weighted(new SeededRandom(seed))),
+    firsts((seed) => withRandom(new Weighted({ randomStart: true }), new SeededRandom(seed))),
     10,
   )
   t.is(
@@ -175,10 +174,10 @@ test('balancers that start together do not pick the same targets in step', (t) =
   )
 })
 
-test('a strategy draws the random numbers of its actor, as if it had been given them', (t) => {
+test('a strategy draws the random numbers of its actor, and rejects them as an argument', (t) => {
   const targets = [...'abcdefgh'].map((id) => ({ id, weight: 1, inFlight: 0 }))
   const picksOf = (choice, seed) => {
-    const strategy = chosen(choice, new SeededRandom(seed))
+    const strategy = withRandom(choice, new SeededRandom(seed))
     return Array.from({ length: 20 }, () => strategy.pick(targets, undefined, 0).id).join('')
   }
   const options = new Map([
@@ -188,10 +187,14 @@ test('a strategy draws the random numbers of its actor, as if it had been given 
   for (const Strategy of [RandomChoice, TwoChoices, LeastRequest, PeakEwma, Prequal, LeastLoaded, ...options.keys()]) {
     const make = () => new Strategy(options.get(Strategy))
     const inZones = () => new Zones({ zones: ['far'], within: make() })
-    for (const seed of [2, 3, 4]) {
-      const expected = picksOf((random) => new Strategy(random), seed)
-      t.deepEqual([picksOf(make(), seed), picksOf(inZones(), seed)], [expected, expected], Strategy.name)
-    }
+    const picks = [2, 3, 4].map((seed) => picksOf(make(), seed))
+    t.true(new Set(picks).size > 1, Strategy.name)
+    t.deepEqual(
+      [2, 3, 4].map((seed) => picksOf(inZones(), seed)),
+      picks,
+      Strategy.name,
+    )
+    t.throws(() => new Strategy(new SeededRandom(1)), { code: 'INVALID_OPTION', message: /useRandom/ })
     t.throws(() => new Strategy({ unknown: 1 }), { code: 'UNKNOWN_OPTION' })
   }
 })
@@ -223,7 +226,7 @@ test('Zones gives each zone its own copy of a strategy, and shares one that cann
 })
 
 test('two choices: of 100,000 requests that stay, no target of 1,000 has more than 3 above the average', (t) => {
-  const strategy = new TwoChoices(new SeededRandom(3))
+  const strategy = withRandom(new TwoChoices(), new SeededRandom(3))
   const targets = Array.from({ length: 1_000 }, (_, i) => ({ id: `${i}`, weight: 1, inFlight: 0 }))
   for (let i = 0; i < 100_000; i++) strategy.pick(targets)!.inFlight++
 
@@ -233,7 +236,7 @@ test('two choices: of 100,000 requests that stay, no target of 1,000 has more th
 
 test('least request: a weight of 2 with 4 requests in flight counts as 0.4, or as 2 with a bias of 0', (t) => {
   const picks = (bias: number, targets: readonly Target[]) => {
-    const strategy = new LeastRequest(new SeededRandom(1), { bias })
+    const strategy = withRandom(new LeastRequest({ bias }), new SeededRandom(1))
     return Array.from({ length: 7 }, () => strategy.pick(targets)!.id).join('')
   }
   const busy = { id: 'a', weight: 2, inFlight: 4 }
@@ -242,11 +245,11 @@ test('least request: a weight of 2 with 4 requests in flight counts as 0.4, or a
   t.is(picks(0, [busy, { id: 'b', weight: 2, inFlight: 0 }, { id: 'c', weight: 3, inFlight: 9 }]), 'cabcabc')
   const weights = [5, 1, 1].map((weight, i) => ({ id: 'abc'[i]!, weight, inFlight: 3 }))
   t.is(picks(0, weights), 'aabacaa')
-  t.throws(() => new LeastRequest(new SeededRandom(1), { bias: -1 }), { instanceOf: InvalidOptionError })
+  t.throws(() => withRandom(new LeastRequest({ bias: -1 }), new SeededRandom(1)), { instanceOf: InvalidOptionError })
 })
 
 test('peak ewma: one slow answer diverts traffic at once, and it comes back slowly', (t) => {
-  const strategy = new PeakEwma(new SeededRandom(1), { decayMs: 1_000 })
+  const strategy = withRandom(new PeakEwma({ decayMs: 1_000 }), new SeededRandom(1))
   const [a, b] = equal(2) as [Target, Target]
   const share = (nowMs: number) => Array.from({ length: 10 }, () => strategy.pick([a, b], undefined, nowMs)).indexOf(a)
   for (const target of [a, b]) strategy.ended(target, 0, 10, false)
@@ -271,7 +274,7 @@ test('peak ewma: targets that come and go are forgotten', (t) => {
 })
 
 test('peak ewma: a new target gets one request until it answers; a fast failure does not count as fast', (t) => {
-  const strategy = new PeakEwma(new SeededRandom(1))
+  const strategy = withRandom(new PeakEwma(), new SeededRandom(1))
   const known = { id: 'known', weight: 1, inFlight: 5 }
   const fresh = { id: 'fresh', weight: 1, inFlight: 0 }
   strategy.ended(known, 0, 10, false)
@@ -284,7 +287,7 @@ test('peak ewma: a new target gets one request until it answers; a fast failure 
 })
 
 test('prequal: picks the fastest cold target, else the hot one with the fewest requests, and uses each report once', (t) => {
-  const strategy = new Prequal(new SeededRandom(1), { probesPerRequest: 2, coldQuantile: 0.5 })
+  const strategy = withRandom(new Prequal({ probesPerRequest: 2, coldQuantile: 0.5 }), new SeededRandom(1))
   const [a, b, c, d] = equal(4) as [Target, Target, Target, Target]
   strategy.reported(a, { requests: 1, serviceMs: 30 }, 0)
   strategy.reported(b, { requests: 2, serviceMs: 10 }, 0)
@@ -299,7 +302,7 @@ test('prequal: picks the fastest cold target, else the hot one with the fewest r
 })
 
 test('least loaded: picks the target that reports the least load, whichever balancer its requests are from', (t) => {
-  const strategy = new LeastLoaded(new SeededRandom(1))
+  const strategy = withRandom(new LeastLoaded(), new SeededRandom(1))
   const [a, b, c] = equal(3) as [Target, Target, Target]
   strategy.reported(a, { requests: 5, serviceMs: 10 }, 1)
   strategy.reported(b, { requests: 1, serviceMs: 10 }, 1)
@@ -318,7 +321,7 @@ test('least loaded: picks the target that reports the least load, whichever bala
 })
 
 test('least loaded: a target that was slow at first is tried again when the others are busy', (t) => {
-  const strategy = new LeastLoaded(new SeededRandom(1))
+  const strategy = withRandom(new LeastLoaded(), new SeededRandom(1))
   const targets = [0, 3, 3].map((inFlight, i) => ({ id: `${i}`, weight: 1, inFlight }))
   const report = (at: number, serviceMs: number, nowMs: number): void =>
     strategy.reported(targets[at]!, { requests: targets[at]!.inFlight, serviceMs }, nowMs)
@@ -338,7 +341,7 @@ test('least loaded: a target that was slow at first is tried again when the othe
 for (const reports of [true, false])
   test(`least loaded: idle targets share requests evenly after a slow first one${reports ? '' : ', without reports'}`, (t) => {
     for (let seed = 1; seed <= 50; seed++) {
-      const strategy = new LeastLoaded(new SeededRandom(seed))
+      const strategy = withRandom(new LeastLoaded(), new SeededRandom(seed))
       const targets = equal(3)
       const meters = targets.map(() => new ServiceMeter())
       const hits = [0, 0, 0]
@@ -360,7 +363,7 @@ for (const reports of [true, false])
 
 test('least loaded: a target whose process paused during its second request still gets its share from one caller', (t) => {
   for (let seed = 1; seed <= 20; seed++) {
-    const strategy = new LeastLoaded(new SeededRandom(seed))
+    const strategy = withRandom(new LeastLoaded(), new SeededRandom(seed))
     const targets = equal(5)
     const meters = targets.map(() => new ServiceMeter())
     const hits = targets.map(() => 0)
@@ -381,7 +384,7 @@ test('least loaded: a target whose process paused during its second request stil
 })
 
 test('least loaded: judges targets without reports by its own requests and their latency', (t) => {
-  const strategy = new LeastLoaded(new SeededRandom(1))
+  const strategy = withRandom(new LeastLoaded(), new SeededRandom(1))
   const targets = equal(3)
   for (let i = 0; i < 40; i++)
     for (const [at, target] of targets.entries()) strategy.ended(target, i, at === 0 ? 100 : 10, false)
@@ -419,7 +422,7 @@ for (const [name, make] of [
 }
 
 test('least loaded: tells are spread although they have no outcome', (t) => {
-  const hits = deal(new LeastLoaded(new SeededRandom(1)), equal(5), 1_000)
+  const hits = deal(withRandom(new LeastLoaded(), new SeededRandom(1)), equal(5), 1_000)
   t.true(Math.max(...hits) - Math.min(...hits) <= 1, `${hits}`)
 })
 
@@ -621,10 +624,9 @@ function dealKeys(strategy: BalancingStrategy, targets: readonly Target[], keys:
   return [...hits.values()]
 }
 
-const zones = (within: () => BalancingStrategy = () => new RoundRobin()): Zones =>
-  new Zones({ zones: ['near'], within })
+const zones = (within: BalancingStrategy = new RoundRobin()): Zones => new Zones({ zones: ['near'], within })
 balancingContract(test, 'zones', () => zones())
-balancingContract(test, 'zones of least loaded', () => zones(() => new LeastLoaded(new SeededRandom(1))))
+balancingContract(test, 'zones of least loaded', () => zones(new LeastLoaded()))
 balancingContract(test, 'aperture', () => new Aperture({ caller: 1, callers: 3, within: new Weighted() }))
 
 test('zones: the nearest zone gets at most 1.4 times the share of its targets that are available, the next one the rest', (t) => {
@@ -659,14 +661,14 @@ test('zones: requests stay in the nearest zone while enough targets are availabl
 test('zones: a key stays in its zone when the strategy within the zones hashes keys', (t) => {
   const near = targets(10, 'near')
   const far = targets(10, 'far')
-  const strategy = zones(() => new HashBalancing())
+  const strategy = zones(new HashBalancing())
   strategy.members([...near, ...far])
   const available = [...near.slice(5), ...far]
   const placed = () => Array.from({ length: 100 }, (_, i) => strategy.pick(available, `key ${i}`, 0))
 
   t.deepEqual(placed(), placed())
   t.is(new Set(placed().map((target) => target!.zone)).size, 2)
-  t.throws(() => new Zones({ zones: [], within: () => new RoundRobin() }), { instanceOf: InvalidOptionError })
+  t.throws(() => new Zones({ zones: [], within: new RoundRobin() }), { instanceOf: InvalidOptionError })
 })
 
 slowTest('aperture: every target belongs to as many callers as every other, and every caller has 12 or more', (t) => {

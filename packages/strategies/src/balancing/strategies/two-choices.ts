@@ -1,6 +1,6 @@
 import type { Random } from '@troupe/core'
 import type { BalancingStrategy, Target } from '../strategy.ts'
-import { Chance, type ChanceArguments, type NoOptions } from './chance.ts'
+import { Chance, type NoOptions } from './chance.ts'
 
 /**
  * Draws two targets and picks the one with fewer requests in flight relative to its weight. O(1), for hundreds of
@@ -14,16 +14,16 @@ export class TwoChoices implements BalancingStrategy {
   readonly learnsFrom = 'answers'
   readonly #chance: Chance<NoOptions>
 
-  constructor(...given: ChanceArguments<NoOptions>) {
-    this.#chance = new Chance('TwoChoices', given, {})
+  constructor(options?: NoOptions) {
+    this.#chance = new Chance('TwoChoices', options, {})
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): TwoChoices {
-    return new TwoChoices(...this.#chance.again)
+    return new TwoChoices(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {

@@ -1,6 +1,6 @@
 import { is, type Random } from '@troupe/core'
-import type { BalancingStrategy, Target } from '../strategy.ts'
-import { Chance, type ChanceArguments } from './chance.ts'
+import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import { Chance } from './chance.ts'
 import { PerTarget } from './per-target.ts'
 import type { RoundRobinOptions } from './round-robin.ts'
 
@@ -26,27 +26,25 @@ const MAX_TURNS = 100
  */
 export class Weighted implements BalancingStrategy {
   readonly name = 'weighted'
-  /** @internal */
-  readonly ignoresLoad: boolean = true
+  readonly learnsFrom: Feedback = 'nothing'
   readonly #turns = new PerTarget<Turn>(() => ({ current: 0, lost: 0 }))
   readonly #maxFails: number
   readonly #chance: Chance<WeightedOptions>
   #drawsStart: boolean
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(...given: ChanceArguments<WeightedOptions>) {
-    this.#chance = new Chance('Weighted', given, { maxFails: is.integer(1), randomStart: is.boolean })
-    const { options, isGiven } = this.#chance
-    this.#drawsStart = options.randomStart ?? isGiven
+  constructor(options: WeightedOptions = {}) {
+    this.#chance = new Chance('Weighted', options, { maxFails: is.integer(1), randomStart: is.boolean })
+    this.#drawsStart = options.randomStart ?? false
     this.#maxFails = options.maxFails ?? 1
   }
 
   useRandom(random: Random): void {
-    this.#chance.use(random)
+    this.#chance.random = random
   }
 
   forZone(): Weighted {
-    return new Weighted(...this.#chance.again)
+    return new Weighted(this.#chance.options)
   }
 
   pick<T extends Target>(targets: readonly T[]): T | undefined {

@@ -1,12 +1,19 @@
 import { hash32, is, type Random, requireOptions } from '@troupe/core'
-import { type BalancingStrategy, copyForZone, feedbackOf, isChoice, type LoadReport, type Target } from '../strategy.ts'
+import {
+  type BalancingStrategy,
+  copyForZone,
+  feedbackOf,
+  isStrategy,
+  type LoadReport,
+  type Target,
+} from '../strategy.ts'
 
 /** The order of the zones, and the strategy within each. */
 export interface ZonesOptions {
   /** The nearest zone first, often only that of the caller. All other targets come after these. */
   readonly zones: readonly string[]
-  /** Picks within a zone. Each zone gets a copy from its `forZone`, or the result of one call of a function. */
-  readonly within: BalancingStrategy | (() => BalancingStrategy)
+  /** Picks within a zone. Each zone gets a copy from its `forZone`. */
+  readonly within: BalancingStrategy
 }
 
 /**
@@ -34,10 +41,10 @@ export class Zones implements BalancingStrategy {
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: ZonesOptions) {
-    requireOptions('Zones', options, { zones: areZones, within: isChoice })
+    requireOptions('Zones', options, { zones: areZones, within: isStrategy })
     this.#zones = options.zones
     const { within } = options
-    this.#within = [...options.zones, null].map(() => (typeof within === 'function' ? within() : copyForZone(within)))
+    this.#within = [...options.zones, null].map(() => copyForZone(within))
     this.#last = this.#within[0]!
     const { name, byKey = false, probeEveryMs } = this.#last
     this.name = `${name} by zones`

@@ -23,7 +23,7 @@ async function restarted(options) {
 
 for (const [name, strategy] of Object.entries({
   LeastConnections: () => new LeastConnections(),
-  LeastLoaded: (random) => new LeastLoaded(random),
+  LeastLoaded: () => new LeastLoaded(),
   RoundRobin: () => new RoundRobin(),
   HashBalancing: () => new HashBalancing(),
 }))

@@ -17,7 +17,7 @@ export interface Pingable {
 export interface Borrowing extends Pingable {
   /** Loads values for a cache that has no loader, and for all readers that wait there. */
   $load: (keys: readonly string[]) => ReadonlyMap<string, LentValue>
-  /** The same for a cache with a version. An owner of 0.4.0 may send `$load` to any reader that has greeted it. */
+  /** The same for a cache with a version. */
   $loadVersion: (request: {
     readonly keys: readonly string[]
     readonly version: string
@@ -66,18 +66,18 @@ export interface Question {
   readonly patienceMs: number
   /** Whether no other cache takes changes while this one is away. Otherwise its entries from before its start are invalid. */
   readonly isAlone?: boolean
-  /** Whether the reader asks in place of an unreachable owner. A reader of 0.2.0 omits this and the following fields. */
-  readonly isFailover?: boolean
+  /** Whether the reader asks in place of an unreachable owner. */
+  readonly isFailover: boolean
   readonly roster?: Roster | undefined
   /** The invalidations that the reader could not deliver in time. */
   readonly missed?: Invalidation | undefined
-  /** Whether the last answer was null. A reader of 0.3.0 omits it, and does not understand `Kept`. */
-  readonly isRepeated?: boolean
-  /** The same for a request and its repetitions. A reader of 0.4.0 omits it, and does not understand `changed`. */
+  /** Whether the last answer was null. */
+  readonly isRepeated: boolean
+  /** The same for a request and its repetitions. A greeting has none. */
   readonly requestId?: number
   /** Whether no get has joined the request since its previous poll was sent, and none can. It may then stay with that poll's load. */
   readonly isClosed?: boolean
-  /** The version of the reader's values. A reader of 0.4.0 has none, and also asks owners of another version for values. */
+  /** The version of the reader's values. It asks an owner of another version for none. */
   readonly version?: string
 }
 
@@ -99,8 +99,7 @@ export interface Stamped {
 export interface Fetched extends Stamped {
   readonly found: readonly FetchedValue[]
   readonly lease: Lease
-  /** A cache of 0.2.0 omits it. */
-  readonly owner?: OwnerFacts
+  readonly owner: OwnerFacts
 }
 
 export interface FetchedValue {
@@ -120,9 +119,8 @@ export interface OwnerFacts {
   readonly writes: 'saved' | 'taken' | null
   /** Whether it or one of its readers loads values. */
   readonly loads: boolean
-  /** An owner of 0.3.0 omits it. */
-  readonly loadTimeoutMs?: number
-  /** The version of its values. An owner of 0.4.0 has none, and ignores that of a reader. */
+  readonly loadTimeoutMs: number
+  /** The version of its values. */
   readonly version?: string
 }
 
@@ -167,8 +165,8 @@ export interface SetRequest {
   readonly unknown: readonly string[]
   /** Whether the reader's previous write of the key may be unsaved at another owner. */
   readonly isInDoubt: boolean
-  /** Whether another listed name ranks first for the key. A reader of 0.3.0 omits it, and does not understand `Kept`. */
-  readonly isStandIn?: boolean
+  /** Whether another listed name ranks first for the key. */
+  readonly isStandIn: boolean
   /** The version of the value. */
   readonly version?: string
 }
@@ -191,8 +189,8 @@ export interface Claim {
   readonly missed: Invalidation
   /** Whether the sender has had no answer yet. */
   readonly isFirst: boolean
-  /** An owner of 0.3.0 omits it, and gets a slot only with all its keys. */
-  readonly allowsKept?: true
+  /** An owner of 0.5.0 tests it. */
+  readonly allowsKept: true
 }
 
 export interface Grant extends NamedOwner {

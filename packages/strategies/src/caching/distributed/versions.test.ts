@@ -83,7 +83,7 @@ for (const loadsAt of ['readers', 'owners', 'both'])
     const layout = { loadsAt, isBehind }
     test(`${title}, during an update and its rollback (C8)`, (t) => updateAndRollBack(t, layout, { version: 1 }))
     test(`${title}, beside a program without one (C8)`, (t) => updateAndRollBack(t, layout, {}))
-    test(`${title}, beside 0.4.0 (C8) [release]`, async (t) =>
+    test(`${title}, beside the previous release (C8) [release]`, async (t) =>
       updateAndRollBack(t, layout, { troupe: await previousRelease() }))
   }
 

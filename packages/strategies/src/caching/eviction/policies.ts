@@ -8,7 +8,7 @@ import { S3Fifo } from './s3-fifo.ts'
 import { Sieve } from './sieve.ts'
 import { WTinyLfu } from './w-tinylfu.ts'
 
-/** The policies that `MemoryStore` knows by name. docs/caching.md says which one fits which load. */
+/** The names of the built-in policies, as for a setting. docs/caching.md says which one fits which load. */
 export type EvictionPolicyName = 'adaptive' | 'lru' | 'lfu' | 'fifo' | 'sieve' | 's3-fifo' | 'arc' | 'w-tinylfu'
 
 /** Functions that make a policy, because each cache needs its own. */

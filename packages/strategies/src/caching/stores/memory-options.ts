@@ -1,7 +1,7 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { defined } from '@troupe/core/internal'
+import { Adaptive } from '../eviction/adaptive.ts'
 import type { KeyPolicy } from '../eviction/key-policy.ts'
-import { type EvictionPolicyName, evictionPolicies } from '../eviction/policies.ts'
 import type { EvictionPolicy } from '../eviction/policy.ts'
 import type { Removal } from './store.ts'
 
@@ -14,10 +14,10 @@ export interface MemoryStoreOptions<V> {
   /** Returns the size of an entry in bytes, including the key if that matters. Default: 0 for each entry. */
   readonly sizeOf?: (value: V, key: string) => number
   /**
-   * The policy that selects the entry to evict: an object that no other store uses, its name, or a function that makes one. Default `new Adaptive()`, which
+   * The policy that selects the entry to evict: an object that no other store uses. Default `new Adaptive()`, which
    * adapts to the load and comes close to the best of LRU, S3-FIFO and LIRS.
    */
-  readonly policy?: KeyPolicy | EvictionPolicy | EvictionPolicyName | (() => KeyPolicy | EvictionPolicy)
+  readonly policy?: KeyPolicy | EvictionPolicy
   /** An entry expires when it was neither read nor written for this long. Default: no limit. */
   readonly maxIdleMs?: number
   /** Called for each removed entry, after its removal. It may use the store. */
@@ -29,7 +29,6 @@ const DEFAULTS = {
   maxEntries: 10_000,
   maxSizeBytes: Number.POSITIVE_INFINITY,
   sizeOf: null,
-  policy: 'adaptive',
   maxIdleMs: Number.POSITIVE_INFINITY,
   onRemoved: null,
 } as const
@@ -53,7 +52,7 @@ export function memoryStoreSettings<V>(options: MemoryStoreOptions<V>): MemorySt
   if (options.maxSizeBytes !== undefined && options.sizeOf === undefined) throw withoutSizes('MemoryStore')
   // With a limit in bytes, the store should be filled up to that.
   const maxEntries = options.maxSizeBytes === undefined ? DEFAULTS.maxEntries : 1_000_000
-  return { ...DEFAULTS, maxEntries, ...defined(options) }
+  return { ...DEFAULTS, maxEntries, ...defined(options), policy: options.policy ?? new Adaptive() }
 }
 
 /** The error for `maxSizeBytes` without `sizeOf`: the limit would never be reached. */
@@ -61,16 +60,14 @@ export function withoutSizes(where: string): InvalidOptionError {
   return new InvalidOptionError(where, 'sizeOf', 'set together with maxSizeBytes', undefined)
 }
 
-/** The policies that were given to a store as objects. */
+/** The policies that were given to a store. */
 const taken = new WeakSet<object>()
 
 /** @throws {InvalidOptionError} for a policy that another store has, because it holds that store's entries */
-export function policyOf(choice: NonNullable<MemoryStoreOptions<unknown>['policy']>): KeyPolicy | EvictionPolicy {
-  if (typeof choice === 'string') return evictionPolicies[choice]()
-  if (typeof choice === 'function') return choice()
-  if (taken.has(choice)) throw new InvalidOptionError('MemoryStore', 'policy', 'a new policy for each store', choice)
-  taken.add(choice)
-  return choice
+export function takePolicy(policy: KeyPolicy | EvictionPolicy): KeyPolicy | EvictionPolicy {
+  if (taken.has(policy)) throw new InvalidOptionError('MemoryStore', 'policy', 'a new policy for each store', policy)
+  taken.add(policy)
+  return policy
 }
 
 export function isSlotPolicy(policy: KeyPolicy | EvictionPolicy): policy is EvictionPolicy {
@@ -80,14 +77,12 @@ export function isSlotPolicy(policy: KeyPolicy | EvictionPolicy): policy is Evic
 /** @throws {InvalidOptionError} */
 export function checkKeyPolicy(policy: KeyPolicy): KeyPolicy {
   for (const method of ['added', 'removed', 'victim']) {
-    const expected = is.objectWith(`a function that returns a policy with the method ${method}()`, method)(policy)
+    const expected = is.objectWith(`a policy with the method ${method}()`, method)(policy)
     if (expected !== null) throw new InvalidOptionError('MemoryStore', 'policy', expected, policy)
   }
   return policy
 }
 
 function isPolicy(value: unknown): string | null {
-  if (typeof value === 'function' || (typeof value === 'object' && value !== null)) return null
-  const expected = is.oneOf(...Object.keys(evictionPolicies))(value)
-  return expected === null ? null : `${expected}, or a function that creates a policy, or a policy such as new Lru()`
+  return typeof value === 'object' && value !== null ? null : 'a policy, such as new Lru()'
 }

@@ -9,7 +9,7 @@ import {
   isSlotPolicy,
   type MemoryStoreOptions,
   memoryStoreSettings,
-  policyOf,
+  takePolicy,
   withoutSizes,
 } from './memory-options.ts'
 import type { CacheStore, Removal, RemovalCause } from './store.ts'
@@ -70,7 +70,7 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
     this.#sizes = sizeOf === null ? null : new Sizes(sizeOf, maxSizeBytes)
     this.#expiry = new Expiry(maxIdleMs)
     this.#removals = new Removals(onRemoved)
-    const made = policyOf(policy)
+    const made = takePolicy(policy)
     this.#policy = isSlotPolicy(made) ? made : new KeySlots(checkKeyPolicy(made), (slot) => this.#keys.keyOf(slot)!)
     this.#room = this.#maxEntries
     this.#policy.resize(this.#room)

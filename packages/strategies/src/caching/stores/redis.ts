@@ -108,7 +108,7 @@ class RedisServer implements ValueServer {
   async commit(key: string, versions: Seen, bytes: Uint8Array | null, ttlMs: number | null): Promise<boolean> {
     const [version, generation] = versions
     const names = [ENTRY + key, VERSION + nameOfLock(key, version!), VERSION + nameOfKey(key)]
-    // Readers compare the generation too, except those of 0.3.0, which cannot use a cluster.
+    // In a cluster the generation is in another slot. Readers compare it too.
     if (!this.#addsHashTags) names.push(VERSION + GENERATION)
     const keys = names.map((name) => this.#nameOf(name))
     const value = bytes === null ? [] : [Buffer.concat([Buffer.of(FORMAT), bytes]), ...expiryOf(ttlMs)]

@@ -37,7 +37,7 @@ const missing = await import('lmdb').then(
 test('onRemoved gets each removed entry with its cause, after the removal', (t) => {
   const heard: (Removal<number> & { held: boolean })[] = []
   const store: MemoryStore<number> = new MemoryStore<number>({
-    policy: 'lru',
+    policy: new Lru(),
     maxEntries: 2,
     onRemoved: (removal) => heard.push({ ...removal, held: store.peek(removal.key, 5) === removal.value }),
   })
@@ -76,7 +76,7 @@ test('onRemoved may set an expired key again', (t) => {
 test('onRemoved gets removals in order, including those that it causes itself', (t) => {
   const heard: string[] = []
   const store: MemoryStore<string> = new MemoryStore<string>({
-    policy: 'lru',
+    policy: new Lru(),
     onRemoved: ({ value }) => {
       heard.push(value)
       if (value !== 'a1') return
@@ -95,7 +95,7 @@ test('onRemoved gets removals in order, including those that it causes itself', 
 test('onRemoved gets the other removals with the next one after it has thrown', (t) => {
   const heard: string[] = []
   const store = new MemoryStore<number>({
-    policy: 'lru',
+    policy: new Lru(),
     onRemoved: ({ key }) => {
       heard.push(key)
       if (key === 'a') throw new Error('cannot copy')
@@ -176,7 +176,7 @@ test('a policy gets hashes that fit into an Int32Array', (t) => {
       told.push(hash!)
     }
   }
-  const store = new MemoryStore<number>({ policy: () => new Listening() })
+  const store = new MemoryStore<number>({ policy: new Listening() })
   for (let i = 0; i < 20; i++) store.set(`key:${i}`, i, NEVER, 0)
 
   t.is(told.length, 20)
@@ -192,7 +192,7 @@ test('expiring returns the number of entries that expire, and their mean time to
   })
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const store = new MemoryStore<number>({ policy: 'lru', maxEntries: 4 })
+      const store = new MemoryStore<number>({ policy: new Lru(), maxEntries: 4 })
       let nowMs = 1_700_000_000_000
       for (const { what, key, ttlMs, passedMs } of steps) {
         nowMs += passedMs
@@ -283,7 +283,7 @@ test('memory: with the policy lru a store behaves like a list sorted by last use
   await fc.assert(
     fc.property(fc.array(action, { maxLength: 80 }), (actions) => {
       const store = new MemoryStore<number>({
-        policy: 'lru',
+        policy: new Lru(),
         maxEntries: 4,
         maxSizeBytes: 20,
         sizeOf: (value) => value,
@@ -761,7 +761,7 @@ lmdbTest('set rejects a key that is too long, and open a folder that cannot exis
 
 test('tiers: an evicted entry that was read moves to the lower store, and back when it is found there twice', async (t) => {
   const below = new MemoryStore()
-  const store = tiered<string>({ maxEntries: 2, policy: 'lru' }, below)
+  const store = tiered<string>({ maxEntries: 2, policy: new Lru() }, below)
   for (const key of ['read', 'unread']) await store.set(key, key, NEVER, 0)
   await store.get('read', 0)
   for (const key of ['c', 'd']) await store.set(key, key, NEVER, 0)
@@ -792,7 +792,7 @@ test('tiers: a write completes when the lower store has no older value', async (
 })
 
 test('tiers: a value that is set during a flush is not replaced by the flushed one', async (t) => {
-  const store = tiered<string>({ maxEntries: 1, policy: 'lru' }, slow(new MemoryStore()))
+  const store = tiered<string>({ maxEntries: 1, policy: new Lru() }, slow(new MemoryStore()))
   await store.set('k', 'old', NEVER, 0)
 
   const flushed = store.flush()

@@ -1,12 +1,12 @@
 // [slow] [real time]
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createSystem } from '@troupe/core'
 import { hasRedis, startRedis } from '@troupe/test-tools/redis-server'
-import { releasedProgram } from '@troupe/test-tools/released-program'
 import test from 'ava'
 import { Redis } from 'ioredis'
+import { previousRelease } from '../../testing/virtual-nodes.ts'
 import { cache, Grace, Loaded, MemoryStore, StaleWhileRevalidate, tiered } from '../index.ts'
 import { LmdbStore } from './lmdb.ts'
 import { RedisStore } from './redis.ts'
@@ -17,16 +17,6 @@ test.after.always(async () => {
   for (const close of closings.reverse()) await close()
   rmSync(folder, { recursive: true })
 })
-
-let release = null
-function previousRelease() {
-  writeFileSync(
-    join(folder, 'all.ts'),
-    ['core', 'strategies/caching'].map((name) => `export * from '@troupe/${name}'`).join('\n'),
-  )
-  release ??= releasedProgram(join(folder, 'all.ts'), folder, '9c5509b1').then((file) => import(file))
-  return release
-}
 
 async function disk() {
   const store = await LmdbStore.open({ path: mkdtempSync(join(folder, 'disk-')), maxSizeBytes: 2 ** 24 })
@@ -102,7 +92,7 @@ for (const [name, storeOf] of Object.entries(STORES)) {
     await checkPairs(t, await programs(t, await storeOf()))
   })
 
-  test(`in ${name}, a cache of 0.4.0 takes no versioned entry for its own, and changes it (C8) [release]`, async (t) => {
+  test(`in ${name}, a cache of the previous release takes no versioned entry for its own, and changes it (C8) [release]`, async (t) => {
     await checkPairs(t, await programs(t, await storeOf(), await previousRelease()))
   })
 

@@ -2,8 +2,8 @@ import type { Cached, StoreFor } from '../cached.ts'
 import type { Shareable, Versions } from './shared/versions.ts'
 
 /**
- * The stored form of an entry with a `version`. It has no `freshUntilMs`, which makes it a miss for every cache without a version,
- * including those of Troupe 0.4.0. It keeps its key, so their changes reach it.
+ * The stored form of an entry with a `version`. It has no `freshUntilMs`, which makes it a miss for every cache without a version.
+ * It keeps its key, so their changes reach it.
  */
 interface VersionedEntry extends Omit<Cached, 'freshUntilMs'> {
   readonly version: string

@@ -30,8 +30,8 @@ export interface RaftClientOptions<O = never> {
   readonly reads?: 'read' | 'followerRead' | 'staleRead'
   /**
    * Selects the operations that go through the log in parts of 256 KiB, so that they delay neither heartbeats nor other operations.
-   * Such an operation may have 64 MiB, and is still applied atomically and once. Later operations may overtake it. Members of preview 3
-   * cannot apply it. Default: none.
+   * Such an operation may have 64 MiB, and is still applied atomically and once. Later operations may overtake it.
+   * Default: none.
    */
   readonly inParts?: (operation: O) => boolean
 }

@@ -49,7 +49,6 @@ interface Request {
   attempt: Attempt | null
   /** Overdue attempts that may still be answered. Their members have the request, and do not get it again. */
   overdue: readonly Attempt[]
-  readonly isTold?: true
   /** Set for a query of the user, once it was sent. */
   suspicion?: SuspectQuery
 }
@@ -228,7 +227,7 @@ export class Client {
 
   /** Adds the write of a `tell`, for which no ask waits. */
   addTold(payload: unknown, reply: Reply): void {
-    const request = { reply, untilMs: this.#deadline, kind: 'write', payload, isTold: true } as const
+    const request = { reply, untilMs: this.#deadline, kind: 'write', payload } as const
     this.#start({ ...request, place: null, isForNearest: false, attempt: null, overdue: NONE })
   }
 
@@ -337,7 +336,7 @@ export class Client {
   #readInOrder(number: number, request: Request, member: MemberRef, options: AskOptions): void {
     const session = this.#placeRead(number, request)
     const read = { session, after: this.#predecessorOf(request), question: request.payload }
-    if (this.#leader?.keepsOrder === true) this.#attempt(number, request, member, member.ask('$read', read, options))
+    if (this.#leader !== null) this.#attempt(number, request, member, member.ask('$read', read, options))
     // Otherwise the end of its predecessor sends it.
     else if (read.after === 0) this.#attempt(number, request, member, member.ask('read', read.question, options))
   }

@@ -118,7 +118,7 @@ export class Commands {
     return true
   }
 
-  /** Opens a client session. @param name identifies the request; clients before 0.1.0 may send none */
+  /** Opens a client session. @param name identifies the request, so that a repetition gets the same session */
   open(name: string | undefined): Deferred<unknown> | Forwarded {
     if (typeof name !== 'string') return this.write([OPEN])
     const opened = this.proposals.openedBy(OPENING + name)

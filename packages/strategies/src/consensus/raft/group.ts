@@ -42,15 +42,15 @@ export interface RaftGroup<O, R, Q, A> {
   $open: (request?: string) => number
   /** An operation of a session. It is applied once, however often it is sent. */
   $write: (request: SessionWrite<O>) => R
-  /** A `read` in the order of a session's operations. Members of 0.4.0 lack it. */
+  /** A `read` in the order of a session's operations. */
   $read: (request: SessionRead<Q>) => A
   /** Answers from a state of this member that is at most 2 s old, and reaches the client's floor. Only members with a host have it. */
   $recent: (request: RecentRead<Q>) => RecentAnswer<A>
-  /** A part of a large operation of a session. Members of preview 3 lack it. */
+  /** A part of a large operation of a session. */
   $part: (request: SessionWrite<Part>) => PartResult
   /** Stores a snapshot of this member, and removes the entries before it from its storage. Returns false if that has failed. */
   $compact: () => boolean
-  /** Changes the version of the state, if it is still `from`. Members of 0.4.0 lack it. */
+  /** Changes the version of the state, if it is still `from`. */
   $version: (change: VersionChange) => void
   /** Tells a client whenever this member begins to lead, and at once if it leads now. */
   $follow: (client: Ref<LeaderListener>) => void
@@ -81,8 +81,8 @@ export interface LeaderListener {
 export interface LeaderNotice {
   readonly term: number
   readonly member: MemberRef
-  /** The leader knows `$read`, and the field `after` of a write. Absent up to 0.4.0. */
-  readonly keepsOrder?: true
+  /** A client of 0.5.0 tests it before it sends `$read`. */
+  readonly keepsOrder: true
 }
 
 /** 0 < from <= to. */
@@ -100,9 +100,9 @@ export interface Introduction {
   readonly isNew: boolean
   /** The name of its storage. Missing if an earlier version has written that. */
   readonly storage?: string
-  /** Its current term. Missing with an arbiter, whose terms need not be stored, and in earlier versions. */
+  /** Its current term. Missing with an arbiter, whose terms need not be stored. */
   readonly term?: number
-  /** The index of its last entry. Missing without `term`, and in preview 3. */
+  /** The index of its last entry. Missing without `term`. */
   readonly lastIndex?: number
 }
 
@@ -146,7 +146,7 @@ export interface SnapshotPiece {
   readonly from: string
   readonly term: number
   readonly snapshot: SnapshotId
-  /** The leader's latest terms, including those after the snapshot. Versions before 0.3 do not send them. */
+  /** The leader's latest terms, including those after the snapshot. */
   readonly termStarts?: readonly TermStart[]
   /** Numbers the pieces, from 0. */
   readonly place: number

@@ -16,7 +16,7 @@ interface Proof {
   readonly lastIndex: number
 }
 
-/** A leader's heartbeat names the last entry in its storage. Members of 0.1.0 send none, and ignore it. */
+/** A leader's heartbeat names the last entry in its storage. */
 export type ProvingMessage = RaftMessage & { readonly stored?: number }
 
 /** More would overflow the send queue, which then floods a narrow link, and delays all other messages on it. */

@@ -10,7 +10,6 @@ import type { Peers } from './peers.ts'
 /** The sum of the checksums of the entries after `after`, up to the entry `last` of `term`. */
 type Report = readonly [after: number, last: number, term: number, sum: number]
 
-/** Members of 0.1.0 send no report, and ignore one. */
 type Reply = (AppendReply | HeartbeatReply) & { readonly results?: Report }
 
 /** The leader's comparison with one member. */

@@ -20,7 +20,7 @@ export type Command =
   | UploadCommand
   | VersionChange
 
-/** These are no arrays, so that a member of preview 3 fails at such an entry. It would skip an array of an unknown kind. */
+/** These are no arrays, unlike the other commands. */
 export type UploadCommand =
   | { readonly session: number; readonly sequence: number; readonly answered: number; readonly part: Part }
   /** Drops the unfinished upload of a session. */

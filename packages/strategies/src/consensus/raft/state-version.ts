@@ -16,7 +16,7 @@ export interface StateVersions {
   change(to: number): void
 }
 
-/** A log entry that changes the version. It is no array, so that a member of 0.4.0 fails at it instead of skipping it. */
+/** A log entry that changes the version. It is no array, unlike the other commands. */
 export interface VersionChange {
   readonly from: number
   readonly to: number

@@ -11,7 +11,6 @@ type Check = (value: unknown) => boolean
 const isText: Check = (value) => typeof value === 'string' && value !== ''
 const isCount: Check = (value) => Number.isSafeInteger(value) && Number(value) >= 0
 const isFlag: Check = (value) => typeof value === 'boolean'
-/** Versions before 0.1 do not send it. */
 const isFlagIfAny: Check = (value) => value === undefined || isFlag(value)
 const isCountIfAny: Check = (value) => value === undefined || isCount(value)
 const isBytes: Check = (value) => value instanceof Uint8Array

@@ -52,7 +52,7 @@ export class Comparison {
     this.#replica = replica
   }
 
-  /** @param primary the host of the primary; undefined if that is unknown, this one, or runs 0.4.0 */
+  /** @param primary the host of the primary; undefined if that is unknown, or this one */
   tick(primary: Ref<HostMessages> | undefined): void {
     const { digests, member, leading, view } = this.#replica
     if (digests === null) return

@@ -10,7 +10,7 @@ import { type Drain, type GivenUp, idOf, isSameId, type Report } from '../view.t
 import { backupOf } from './backup-format.ts'
 import { type ChunkSource, offerChunks, pullChunks } from './chunks.ts'
 
-/** The messages by which an operator acts on a host. Hosts of 0.4.0 lack them. */
+/** The messages by which an operator acts on a host. */
 export interface OperatorMessages {
   /** Returns the reachable nodes after a delay in ms, beginning with this one. */
   $survey: (afterMs: number) => readonly SurveyedHost[]

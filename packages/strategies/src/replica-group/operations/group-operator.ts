@@ -39,11 +39,6 @@ class Survey {
     return this.hosts.find(({ report }) => report === primary)
   }
 
-  /** The nodes that run 0.4.0. */
-  get outdated(): readonly string[] {
-    return this.reports.filter(({ load }) => load === undefined).map(({ node }) => node)
-  }
-
   /** The nodes that may get a replica. */
   get usable(): readonly SurveyedHost[] {
     return this.hosts.filter(({ report }) => isUsable(report, this.view))
@@ -164,8 +159,7 @@ export class GroupOperator {
     if (done === null) throw await this.#unavailable(`has not finished the change of ${node}, which may still continue`)
   }
 
-  #checkNodes(call: string, node: string, { outdated, reports }: Survey): void {
-    if (outdated.length > 0) throw new GroupUnavailableError(this.#needsUpdate(outdated))
+  #checkNodes(call: string, node: string, { reports }: Survey): void {
     // A node that has restarted may be listed twice for a moment, at one address.
     if (new Set(reports.filter((one) => one.node === node).map(({ address }) => address)).size < 2) return
     const expected = `a unique name, but several nodes of ${this.#title} have it; stop the node instead`
@@ -183,12 +177,9 @@ export class GroupOperator {
       const holders = ['backup', 'primary'].flatMap((phase) =>
         hosts.filter(({ report }) => report.replica.phase === phase && report.view?.history === view?.history),
       )
-      const updated = holders.filter(({ report }) => report.load !== undefined)
-      if (holders.length > 0 && updated.length === 0)
-        throw new BackupError('old-nodes', this.#needsUpdate(holders.map(({ report }) => report.node)))
-      if (view?.phase !== 'serving' || updated.length === 0) continue
+      if (view?.phase !== 'serving' || holders.length === 0) continue
       const timeoutMs = Math.max(ELECTION_MS, deadline.untilMs - this.#system.clock.now())
-      const source = await updated[round % updated.length]!.host.ask('$backup', undefined, { timeoutMs }).catch(
+      const source = await holders[round % holders.length]!.host.ask('$backup', undefined, { timeoutMs }).catch(
         (error: unknown) => {
           cause = error
           return null
@@ -222,7 +213,6 @@ export class GroupOperator {
       survey.usable.length > 0 && survey.hasQuorum && (order.force || survey.primary !== undefined)
     const before = await this.#until(deadline, mayStart)
     if (before === null) throw await this.#unavailable('is unchanged')
-    if (before.outdated.length > 0) throw new BackupError('old-nodes', this.#needsUpdate(before.outdated))
     if (!order.force) checkEmpty(before.reports, this.#settings)
 
     const startedMs = this.#system.clock.now()
@@ -273,10 +263,6 @@ export class GroupOperator {
   async #unavailable(outcome: string): Promise<GroupUnavailableError> {
     const { problem } = statusOf((await this.#survey(0)).reports, this.#settings)
     return new GroupUnavailableError(`${this.#title} ${outcome}: ${problem ?? 'see its status, and raise the timeout'}`)
-  }
-
-  #needsUpdate(nodes: readonly string[]): string {
-    return `${this.#title} has an older release of Troupe on ${nodes.join(', ')}; finish the rolling update first`
   }
 }
 

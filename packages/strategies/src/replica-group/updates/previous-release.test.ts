@@ -29,7 +29,6 @@ async function mixedSite(options = {}) {
         transport,
         seeds: others,
         log,
-        ...(!isNew && { defaults: '0.5' }),
       })
       nodes[name] = { system, group: troupe.replicaGroup(system, 'counter', counter, { disk, ...(isNew && options) }) }
     })
@@ -78,6 +77,6 @@ test('the version of a group waits for its last node of 0.5.0, which then cannot
   t.deepEqual(counts, [1, 2, 103])
 
   await site.deploy('a', 'old')
-  t.regex((await site.status('a')).whyNotReady, /newer version of Troupe/)
+  t.regex((await site.status('a')).whyNotReady, /has version 2, but this node's code has version 1/)
   t.is(await site.write('b'), 104)
 })

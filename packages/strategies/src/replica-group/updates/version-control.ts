@@ -62,11 +62,10 @@ export class VersionControl {
     const own = this.#settings.program.version
     const isMember = ({ id }: Report): boolean => view.members.some((member) => member.id === id)
     const holders = reports.filter((one) => one.stop === 'none' || isMember(one))
-    // A node of 0.4.0 reports no version, and can apply no change of it.
-    const versions = holders.map(({ codeVersion }) => codeVersion ?? 0)
+    const versions = holders.map(({ codeVersion }) => codeVersion)
     if (versions.some((version) => version > own)) return from
     const lowest = Math.min(own, ...versions)
-    if (lowest >= 1 && lowest < from) return this.#canDowngrade(from) ? lowest : from
+    if (lowest < from) return this.#canDowngrade(from) ? lowest : from
     const areAllHere = holders.filter(isMember).length === view.members.length
     return areAllHere && lowest === own && this.#canCommit(view) ? own : from
   }
@@ -120,7 +119,7 @@ function convertCopy(original: AnyMachine, copy: AnyMachine, { from, to }: Versi
 }
 
 /** Whether the code of a node is older than the state of its group. It then neither runs a replica nor gets one. */
-export function isOutdated(view: View | null, codeVersion = 1): boolean {
+export function isOutdated(view: View | null, codeVersion: number): boolean {
   return codeVersion < (view?.state?.version ?? 1)
 }
 

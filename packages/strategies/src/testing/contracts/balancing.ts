@@ -1,6 +1,6 @@
 import { type Random, SeededRandom } from '@troupe/core'
 import type { TestRunner } from '@troupe/core/testing'
-import { type BalancingStrategy, chosen, type Target } from '../../balancing/strategy.ts'
+import { type BalancingStrategy, type Target, withRandom } from '../../balancing/strategy.ts'
 import { type Rules, testRules } from './rules.ts'
 
 /**
@@ -12,7 +12,10 @@ import { type Rules, testRules } from './rules.ts'
  * @param make creates a new strategy. It must draw random numbers only from `random`, or from those of `useRandom`
  */
 export function balancingContract(test: TestRunner, name: string, make: (random: Random) => BalancingStrategy): void {
-  testRules(test, name, RULES, () => chosen(make, new SeededRandom(1)))
+  testRules(test, name, RULES, () => {
+    const random = new SeededRandom(1)
+    return withRandom(make(random), random)
+  })
 }
 
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f']

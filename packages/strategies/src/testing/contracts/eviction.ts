@@ -51,7 +51,7 @@ function firstProblem(
   const random = new SeededRandom(1)
   for (let run = 0; run < RUNS; run++) {
     const maxEntries = 1 + random.below(MAX_ENTRIES)
-    const stores = Array.from({ length: count }, () => new MemoryStore<true>({ policy, maxEntries }))
+    const stores = Array.from({ length: count }, () => new MemoryStore<true>({ policy: policy(), maxEntries }))
     for (let step = 0; step < STEPS_PER_RUN; step++) {
       const key = `key ${random.below(KEYS)}`
       const isDelete = random.below(10) === 0

@@ -182,7 +182,7 @@ export class Handover {
   }
 
   /** Answers the claim of a peer. */
-  grant({ from, to, slots: claimed, missed, isFirst, allowsKept }: Claim): Grant {
+  grant({ from, to, slots: claimed, missed, isFirst }: Claim): Grant {
     // The writer of a missed invalidation has waited for the leases itself, so nobody waits for this recall.
     void this.#cache.invalidate(missed)
     this.name ??= to
@@ -193,7 +193,7 @@ export class Handover {
     if (from.ref.id === facts.ref.id) return { ...facts, slots: [], used: [], peers: [] }
     const peer = this.#peerOf(from)
     const failed = claimed.length === 0 ? [] : (saves?.retryFailed(isInSlots(claimed)) ?? [])
-    const kept = new Set(allowsKept ? failed.filter((key) => this.#keeps(key)) : [])
+    const kept = new Set(failed.filter((key) => this.#keeps(key)))
     const slotsHeldBy = (keys: Iterable<string> = []): Set<number> =>
       new Set([...keys].filter((key) => !kept.has(key)).map(slotOf))
     const stuck = slotsHeldBy(failed)

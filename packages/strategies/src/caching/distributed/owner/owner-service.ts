@@ -1,4 +1,4 @@
-import { AskError, type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
+import type { Context, Deferred, Forwarded } from '@troupe/core'
 import { answerLater } from '../../../relay.ts'
 import type { Cached } from '../../cached.ts'
 import { canLoad } from '../../loading/finder.ts'
@@ -34,7 +34,6 @@ export class OwnerService {
   fetch(question: Question): Reply<FetchReply> {
     const { keys, by, roster, missed, isAlone = false, isFailover } = question
     const { handover } = this
-    if (keys.length > 0 && question.version !== this.#cache.version) return this.#rejectOtherVersion(question)
     this.#cache.finder.keepReadsMonotonic()
     handover.loads ||= question.loads
     handover.mayBeBypassed ||= !isAlone
@@ -52,17 +51,17 @@ export class OwnerService {
     const hasTime = (this.#ctx.remainingMs ?? 0) > question.patienceMs
     if (this.#state === 'paused' || (awaitsPeer && hasTime)) return this.#pause()
     if (missed !== undefined) void this.#cache.invalidate(missed)
-    // The peer may have newer values than the source. A reader of 0.2.0 would not understand a refusal.
-    if (claimed.length > 0 && isFailover !== undefined) {
+    // The peer may have newer values than the source.
+    if (claimed.length > 0) {
       if (this.#mayLackWrites(standing)) return 'refused'
       const kept = handover.keptElsewhere(claimed)
-      if (kept !== null) return question.isRepeated === undefined ? 'refused' : kept
+      if (kept !== null) return kept
     }
     handover.use(claimed)
     // The peer still takes changes, which entries here would miss.
     if (standing === 'refused' && handover.loads)
       for (const key of keys) if (handover.claim([key]) === 'refused') void this.#cache.entries.delete(key)
-    return this.#answer(question, standing !== 'refused' && isFailover !== true)
+    return this.#answer(question, standing !== 'refused' && !isFailover)
   }
 
   set({ write, epoch, untilMs, passed, unknown, isInDoubt, isStandIn, version }: SetRequest): Reply<SetReply> {
@@ -77,14 +76,14 @@ export class OwnerService {
     if (handover.writesBehind && !passed.every((name) => handover.accountsFor(name))) return 'refused'
     if (writes === 'saved' && (standing === 'in-doubt' || (standing === 'silent' && isInDoubt))) return 'refused'
     const kept = handover.keptElsewhere(keys)
-    if (kept !== null) return isStandIn === undefined ? 'refused' : kept
+    if (kept !== null) return kept
     handover.use(keys)
     // An owner may restart beyond a partition, where it cannot meet its stand-in. Both save first, so the source orders their writes.
     // Only the smaller side must succeed in that, so a slow source fails no write beside a single absent owner.
     const isRequired = handover.isInMinority(unknown)
     const halfMs = (this.#ctx.remainingMs ?? 0) / 2
     const waitMs = isRequired ? halfMs : Math.min(SAVE_FIRST_MS, halfMs)
-    const savesFirst = (isRequired || isStandIn === true) && waitMs > 0
+    const savesFirst = (isRequired || isStandIn) && waitMs > 0
     const saveFirst = savesFirst ? { waitMs, isRequired } : null
     return this.#cache.set(write, { askedAtMs: entries.stamp() }, saveFirst, version !== this.#cache.version)
   }
@@ -96,13 +95,6 @@ export class OwnerService {
     const forwarded = this.handover.forward(invalidation, reached, unknown)
     const stamped = Promise.all([applied, forwarded]).then(() => ({ askedAtMs }))
     return answerLater(this.#ctx, stamped)
-  }
-
-  /** Only a reader of 0.4.0 asks. After `unreachable` it loads the values itself, and after `link-lost` it tries the next owner. */
-  #rejectOtherVersion({ loads }: Question): Forwarded {
-    const reason = loads && !this.handover.writesBehind ? 'unreachable' : 'link-lost'
-    const detail = `this cache has values of version ${this.#cache.version}; give the reader the same \`version\``
-    return this.#ctx.replyError(relayed(new AskError(this.#ctx.self.path, 'get', 'not-sent', reason, detail)))
   }
 
   /** Whether another owner may have acknowledged writes that the source lacks. */
@@ -121,7 +113,7 @@ export class OwnerService {
   }
 
   #answer(question: Question, mayLend: boolean): Reply<FetchReply> {
-    const { keys, fresh, by, loads, patienceMs, version, requestId, isRepeated = false, isClosed = false } = question
+    const { keys, fresh, by, loads, patienceMs, version, requestId, isRepeated, isClosed = false } = question
     const cache = this.#cache
     const { entries, lending, writes, loadTimeoutMs } = cache
     // A load in progress may be new enough. Otherwise the reader asks again.

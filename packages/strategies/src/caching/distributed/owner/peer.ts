@@ -1,4 +1,4 @@
-import { AskError, type Cancellable, type Context, type Ref } from '@troupe/core'
+import type { Cancellable, Context, Ref } from '@troupe/core'
 import { backoffMs, logRetry, warnLimited } from '@troupe/core/internal'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import { Backlog } from '../backlog.ts'
@@ -260,7 +260,7 @@ export class Peer {
   #meet(name: string, used: ReadonlySet<number>): void {
     this.name = name
     const own = this.#handover.name!
-    const placement = own === name ? null : new RendezvousSharding([own, name])
+    const placement = own === name ? null : new RendezvousSharding({ shards: [own, name] })
     for (let slot = 0; slot < SLOTS; slot++) {
       if (this.#permits[slot] !== UNKNOWN) continue
       this.#permits[slot] = !used.has(slot) && placement?.owner(`${slot}`) === own ? OURS : THEIRS
@@ -268,8 +268,6 @@ export class Peer {
   }
 
   #failed(route: Ref<Borrowing> | null, error: unknown): void {
-    // A cache of 0.2.0 knows no claims.
-    if (error instanceof AskError && error.reason === 'unhandled') return void this.#handover.ended(this.ref, 'stopped')
     logRetry(this.#ctx, error, { what: `cannot reach the cache "${this.name}"` })
     if (route !== null && hasEnded(error)) this.#dropRoute(route)
     else if (this.#routes[0] === route) this.#routes.push(this.#routes.shift()!)

@@ -2,7 +2,6 @@ import { AskError, type AskOptions, type Context, type Ref, relayed, type Termin
 import { runUntraced, whenSilent } from '@troupe/core/hooks/internal'
 import { ActorRef, retry, warnLimited } from '@troupe/core/internal'
 import type { Cache, CacheTimer, CacheWrite } from '../../cache-protocol.ts'
-import { NOT_KEPT } from '../../cached.ts'
 import { Backlog } from '../backlog.ts'
 import type { Borrowing, FetchReply, Invalidation, Lease, Lender, OwnerFacts, Question, SetReply } from '../messages.ts'
 import { DRIFT, hasEnded, isUnanswered, RETRY_MS, versionField } from '../messages.ts'
@@ -19,9 +18,6 @@ export type ReaderContext = Context<ReaderMessages>
  * while another owner can still take it.
  */
 const RECENT_MS = 100
-
-/** A cache of 0.2.0 reports no facts. It can be read, but not changed. */
-const OLD_FACTS: OwnerFacts = { nowMs: 0, writes: null, loads: true }
 
 /**
  * - `answering`: no request has failed since its last answer.
@@ -153,7 +149,7 @@ export class Owner {
     this.#outUntilMs = 0
     if (this.state !== 'stopped') this.state = 'answering'
     if (reply === null || typeof reply === 'string' || 'keptBy' in reply) return reply
-    this.facts = reply.owner ?? OLD_FACTS
+    this.facts = reply.owner
     this.#heardAtMs = clock.now()
     this.#takeLease(reply.lease, sentAtMs)
     return reply
@@ -168,19 +164,7 @@ export class Owner {
     const { epoch } = this.lease!
     const request = { epoch, untilMs, passed, unknown, isInDoubt, isStandIn: before.length > 0 }
     const version = versionField(this.#owners.valueVersion)
-    if (!this.isForeign) return this.ref.ask('$set', { ...request, ...version, write }, options)
-    // An owner of 0.4.0 would keep the value as one of its own, and serves it for as long as it is unsaved.
-    const asking = this.ref.ask('$set', { ...request, ...version, write: { ...write, ...NOT_KEPT } }, options)
-    const mayServeIt = this.facts!.writes === 'taken' && this.facts!.version === undefined
-    if (!mayServeIt) return asking
-    const { timeoutMs } = this.#owners.terms
-    // The write is acknowledged even if its save is slow.
-    return asking.then((reply) =>
-      this.ref.ask('flush', undefined, { timeoutMs }).then(
-        () => reply,
-        () => reply,
-      ),
-    )
+    return this.ref.ask('$set', { ...request, ...version, write }, options)
   }
 
   /**

@@ -130,7 +130,7 @@ export class Owners {
     this.all = owners
     if (this.terms.version === undefined) this.#adoptVersion(owners, previous.length > 0)
     this.unknown = names.filter((name) => !owners.some((owner) => owner.name === name))
-    this.#placement = names.length === 0 ? null : new RendezvousSharding(names)
+    this.#placement = names.length === 0 ? null : new RendezvousSharding({ shards: names })
     this.#ranked = new Array(SLOTS).fill(undefined)
     this.version++
     this.terms.dropHeld({ all: true })

@@ -399,18 +399,19 @@ for (const [name, connect] of Object.entries(prefixingClients))
     )
   })
 
-// Earlier releases
+// The previous release
 
-async function released(t, commit) {
+async function released(t) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const entries = ['core', 'strategies/caching', 'strategies/caching/redis']
   writeFileSync(join(folder, 'all.ts'), entries.map((entry) => `export * from '@troupe/${entry}'`).join('\n'))
-  return import(await releasedProgram(join(folder, 'all.ts'), folder, commit))
+  const release = await import(await releasedProgram(join(folder, 'all.ts'), folder))
+  return { ...release, createSystem: (options) => release.createSystem({ ...options, defaults: '0.5' }) }
 }
 
-redisTest('caches of 0.3.0 and of this version share entries and changes (C3) [release]', async (t) => {
-  const old = await released(t, '8ad03b66')
+redisTest('caches of the previous release and of this one share entries and changes (C3) [release]', async (t) => {
+  const old = await released(t)
   const client = await emptyServer()
   const changes = [['delete', 'k'], ['invalidate', ['t']], ['clear'], ['set', { key: 'k', value: 2 }]]
   const writings = [() => ({}), () => ({ save() {} }), (troupe) => ({ save() {}, writes: new troupe.WriteBehind() })]
@@ -446,7 +447,7 @@ redisTest('caches of 0.3.0 and of this version share entries and changes (C3) [r
       }
 })
 
-redisTest('a full server has nearly the hit ratio that it had with 0.2.0 [release]', async (t) => {
+redisTest('a full server has nearly the hit ratio that it had in the previous release [release]', async (t) => {
   t.timeout(300_000)
   const hitsOf = async (troupe, policy) => {
     const full = await startRedis('--maxmemory', '2mb', '--maxmemory-policy', policy)
@@ -458,10 +459,10 @@ redisTest('a full server has nearly the hit ratio that it had with 0.2.0 [releas
     for (let i = 0; i < 20_000; i += 20)
       await Promise.all(Array.from({ length: 20 }, (_, j) => ref.ask('get', keyAt(i + j))))
     const { hits, entries } = await ref.ask('stats')
-    t.log(`${policy}, ${troupe === current ? 'now' : '0.2.0'}: ${(hits / 200).toFixed(1)} % hits, ${entries} entries`)
+    t.log(`${policy}, ${troupe === current ? 'now' : 'before'}: ${(hits / 200).toFixed(1)} % hits, ${entries} entries`)
     return hits
   }
-  const old = await released(t, '438be059')
+  const old = await released(t)
   for (const policy of ['allkeys-lru', 'allkeys-lfu'])
     t.true((await hitsOf(current, policy)) > 0.96 * (await hitsOf(old, policy)))
 })

@@ -83,7 +83,6 @@ export class SharedStore implements StoreFor<unknown> {
     this.#log = new InvalidationLog(versions)
     this.#cache = cache
     this.#checkedAtMs = store.dropLocalCopy === undefined ? null : new WeakMap()
-    // After a write-behind save, Troupe 0.3.0 deletes only the version of the key, which would not end a committed entry.
     this.#commits = versions.hasCommits && this.#checkedAtMs === null && !cache.writesBehind
     this.#tickets = new Tickets(versions, this.#log, cache.stamp, this.#commits)
   }

@@ -7,7 +7,7 @@ import { existing, GENERATION, LEASE_MS, nameOfKey, nameOfTag, type Seen, type V
 export interface Guarded extends Cached {
   /** The versions of the key and of the namespace. */
   readonly keyVersions?: Seen
-  /** Replaces `keyVersions` in a committed entry: a hash of the generation. Troupe 0.3.0 ignores it. Each entry stores this name. */
+  /** Replaces `keyVersions` in a committed entry: a hash of the generation. Each entry stores this name. */
   readonly gen?: number
   readonly tagVersions?: Seen
 }

@@ -18,7 +18,7 @@ export interface AppendRequest extends Addressed {
   readonly previous: EntryId
   readonly entries: readonly Entry[]
   readonly commit: number
-  /** The leader's latest terms. The host adds them to probes; versions before 0.3 ignore them. */
+  /** The leader's latest terms. The host adds them to probes. */
   readonly termStarts?: readonly TermStart[]
 }
 
@@ -36,7 +36,7 @@ interface Heartbeat extends Addressed {
   readonly commit: number
   /** Number of the round. A reply proves that the sender led when the round began. */
   readonly round: number
-  /** The group is idle: the receiver may quiesce if it has no entry after `commit`. Versions before 0.1 ignore it. */
+  /** The group is idle: the receiver may quiesce if it has no entry after `commit`. */
   readonly mayRest?: boolean
 }
 
@@ -72,8 +72,7 @@ export interface VoteReply extends Addressed {
   readonly committed: EntryId
   readonly isGranted: boolean
   /**
-   * The sender votes for the candidate, but may have lost entries up to this term. `isGranted` is false then, so that a candidate of
-   * 0.2.0 does not count the vote.
+   * The sender votes for the candidate, but may have lost entries up to this term. `isGranted` is false then.
    */
   readonly doubtedTerm?: number
 }
@@ -94,6 +93,6 @@ export interface SnapshotId extends EntryId {
   readonly configuration: Configuration
   /** Names the storage that it is in, which keeps its name for good. Earlier versions gave it none. */
   readonly storage?: string
-  /** The latest terms up to this entry. Versions before 0.3 ignore them. */
+  /** The latest terms up to this entry. */
   readonly termStarts?: readonly TermStart[]
 }
