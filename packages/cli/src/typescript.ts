@@ -1,12 +1,11 @@
-import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { CALLED_WRONGLY, CommandError } from './terminal.ts'
-import { utf16Of } from './text-file.ts'
+import { readTextFile } from './text-file.ts'
 
 /**
  * Options that let a new process run a file of a user's project: those of this process, and tsx for TypeScript if the
- * project has it. Node 22.18 and later do not need it.
+ * project has it.
  *
  * @throws {CommandError} if the file cannot be run here
  */
@@ -34,9 +33,9 @@ export async function importFile(path: string): Promise<Readonly<Record<string, 
   return typeof exported.default === 'object' ? { ...exported.default, ...exported } : exported
 }
 
+/** Node would report only a syntax error for a file in another encoding. */
 function checkEncoding(path: string): void {
-  if (utf16Of(readFileSync(path)) === null) return
-  throw new CommandError(`${path} is UTF-16, which Node cannot run. Save it as UTF-8.`, CALLED_WRONGLY)
+  readTextFile(path)
 }
 
 function isTypeScript(path: string): boolean {
@@ -48,9 +47,9 @@ function loaderOf(path: string): string | null {
   try {
     return pathToFileURL(createRequire(path).resolve('tsx')).href
   } catch {
-    if (Reflect.get(process.features, 'typescript')) return null
+    if (process.features.typescript) return null
     throw new CommandError(
-      `Node ${process.versions.node} cannot run TypeScript without a loader. Run "npm install --save-dev tsx", or use Node 26 without --no-strip-types.`,
+      'Type stripping is off. Run Node without --no-strip-types, or run "npm install --save-dev tsx".',
       CALLED_WRONGLY,
     )
   }

@@ -1,7 +1,6 @@
 // [slow]
 // Default settings, and the first mistakes of a program. They concern all packages below this one.
 import { getEventListeners } from 'node:events'
-import { parseEnv } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { appearInConsole, serveConsole } from '@troupe/console'
 import { actor, createSystem, protocol, sharedSystem, stopOnFailure, traceWith } from '@troupe/core'
@@ -16,7 +15,6 @@ import * as workClient from '@troupe/workflows/client'
 import test from 'ava'
 import { httpClient } from './http-client/client.ts'
 import { httpHandler, startNode } from './index.ts'
-import { settingWarnings } from './setting-warnings.ts'
 
 const Parser = protocol('parser')
 const parser = actor(Parser, () => ({ parse: (text) => JSON.parse(text) }))
@@ -265,27 +263,6 @@ test('calls of the HTTP client share one listener of a signal, which aborts them
   abort.abort('enough')
   t.deepEqual(new Set((await Promise.allSettled(calls)).map(({ reason }) => reason)), new Set(['enough']))
   t.is(getEventListeners(abort.signal, 'abort').length, 0)
-})
-
-test('a setting of a .env file takes effect, or one warning names it and the cause', (t) => {
-  const causes = {
-    '\uFEFF': /byte-order mark/,
-    '\uFEFFexport ': /byte-order mark/,
-    '\uFEFF# a comment\r\n': /byte-order mark/,
-    'A=1\n  \n': /line of spaces/,
-    'A=1\n  # a comment\n': /indented comment/,
-    'A=1\n\t': /a tab/,
-    'ZONE= \n': /only spaces/,
-    'ZONE=a\r': /LF or CRLF/,
-    'A=1\n  \n# PORT=1\n': /never lost/,
-  }
-  for (const [before, cause] of Object.entries(causes)) {
-    const env = parseEnv(`${before}DATA_FOLDER=private\n`)
-    const warnings = settingWarnings(env)
-    t.is(warnings.length, env.DATA_FOLDER === undefined ? 1 : 0, JSON.stringify(before))
-    for (const line of warnings)
-      t.true(line.startsWith('DATA_FOLDER') && cause.test(line) && !line.includes('private'), line)
-  }
 })
 
 test('a start that fails names the setting that was lost', async (t) => {

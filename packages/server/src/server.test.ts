@@ -20,7 +20,6 @@ import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, World } from '@troupe/testkit'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
-import { lostInEnvFiles } from './env-files.ts'
 import { warnOfFormerFolders } from './former-folders.ts'
 import { httpHandler, startNode, startServer } from './index.ts'
 import { Settings, secretOf } from './settings.ts'
@@ -570,16 +569,4 @@ test('a new default folder causes a warning only beside the folder of a node tha
   t.regex(await warningsOf('7002', ['a']), /empty folder \S+7002, .* data in \S+7001; .*DATA_FOLDER=\S+7001$/)
   t.is(await warningsOf('7002', ['a', 'b']), '')
   t.is(await warningsOf('7001', ['a']), '')
-})
-
-test('the settings behind a comment that ends with only a CR are named without their values', (t) => {
-  const file = join(emptyFolder(t), 'node.env')
-  const lostWith = (end, flags) => {
-    writeFileSync(file, ['# settings', 'DATA_FOLDER=hidden', '# ZONE=a', 'export PORT=1'].join(end))
-    return lostInEnvFiles(['DATA_FOLDER', 'PORT', 'ZONE'], flags).join()
-  }
-  for (const flags of [[`--env-file=${file}`], ['--env-file-if-exists', file]]) {
-    t.regex(lostWith('\r', flags), /^DATA_FOLDER, PORT in \S+ have no effect(?!.*hidden).*only a CR/)
-    t.is(lostWith('\r\n', flags), '')
-  }
 })

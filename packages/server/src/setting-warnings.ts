@@ -1,12 +1,11 @@
 /**
  * Finds the settings that a node accepts, but not in the sense that their writer probably meant. These cause warnings instead of
- * errors, and keep their effect, so that an update neither stops a deployment nor grants it a right.
+ * errors, and keep their effect.
  */
 
 import { TroupeError } from '@troupe/core'
 import { editDistance } from '@troupe/core/hooks/internal'
 import { lostVariables } from '@troupe/core/internal'
-import { lostInEnvFiles } from './env-files.ts'
 
 /** Returns the problem of a value that is not empty, and the way out. Null if the value is understood. */
 type Check = (value: string, setting: string) => string | null
@@ -72,7 +71,9 @@ export function prefixWarnings(
     if (settings.includes(name)) return quoted(env[name]!.trim(), name) ?? []
     return `${JSON.stringify(name)} is not a setting, and has no effect; the settings are ${settings.join(', ')}`
   })
-  return [...lostSettings(env, settings), ...mistakes]
+  // `settingWarnings` has the lines about a whole file.
+  const lost = lostVariables(env, settings).filter((line) => line.startsWith(prefix))
+  return [...lost, ...mistakes]
 }
 
 /** A start that fails has no log, so its error names the lost settings, which are a likely cause. */
@@ -84,14 +85,8 @@ export function withLostSettings(error: unknown, env: Readonly<Record<string, st
 }
 
 /** The lines of a `.env` file that Node has misread. */
-function lostSettings(
-  env: Readonly<Record<string, string | undefined>>,
-  settings: readonly string[] = Object.keys(CHECKS),
-): string[] {
-  const lost = lostVariables(env, settings)
-  const isUnexplained = (setting: string): boolean =>
-    env[setting] === undefined && !lost.some((line) => line.startsWith(`${setting} `))
-  return [...lost, ...lostInEnvFiles(settings.filter(isUnexplained))]
+function lostSettings(env: Readonly<Record<string, string | undefined>>): string[] {
+  return lostVariables(env, Object.keys(CHECKS))
 }
 
 function misspelt(setting: string, given: readonly string[]): string | null {

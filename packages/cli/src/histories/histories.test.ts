@@ -46,11 +46,6 @@ const valuesOf = (text: string): unknown[] => Array.from(readEdn(text), ({ value
 
 const SAVED: Readonly<Record<string, (text: string) => string | Uint8Array>> = {
   'UTF-8 with a mark': (text) => `\uFEFF${text}`,
-  'UTF-16LE with a mark': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le'),
-  'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
-  'UTF-16BE with a mark': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
-  'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
-  'Latin-1': (text) => Buffer.from(text, 'latin1'),
   CRLF: (text) => text.replaceAll('\n', '\r\n'),
   CR: (text) => text.replaceAll('\n', '\r'),
   'no last line end': (text) => text.trimEnd(),
@@ -58,7 +53,7 @@ const SAVED: Readonly<Record<string, (text: string) => string | Uint8Array>> = {
 }
 
 for (const format of FORMATS) {
-  test(`check gives the same result for ${format} in each encoding and with any line ends`, async (t) => {
+  test(`check gives the same result for ${format} with a byte-order mark and any line ends`, async (t) => {
     for (const [read, status] of [
       ['"è"', 0],
       ['"é"', 1],
@@ -107,16 +102,14 @@ test('check orders 64-bit times, fencing tokens and versions exactly', async (t)
   }
 })
 
-test('check names the cause if a file is not a text in one encoding', async (t) => {
+test('check names the cause if a file is not a text in UTF-8', async (t) => {
   const text = textOf('jsonl', done('write', '"é"'))
   for (const [content, cause] of [
     [gzipSync(text), /is compressed/],
     [`${text}\0\0\0`, /line 3 contains a NUL character/],
-    [
-      Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')]),
-      /line 3 is not valid UTF-8, so the file has mixed encodings/,
-    ],
-    [Buffer.from(text, 'utf16le').subarray(0, -1), /truncated or contains invalid UTF-16/],
+    [Buffer.from(text, 'latin1'), /is not UTF-8.*Save it as UTF-8/],
+    [Buffer.from(`\uFEFF${text}`, 'utf16le'), /is not UTF-8, but perhaps UTF-16/],
+    [Buffer.from(text.replace('é', 'e'), 'utf16le'), /line 1 contains a NUL character.*UTF-16/],
     [`[${text.trim().replace('\n', ',')}]`, /line 1: expected an object, but got an array; `jq/],
   ] as const) {
     const { status, err } = await checked(t, content)

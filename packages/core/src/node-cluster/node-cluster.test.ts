@@ -161,24 +161,24 @@ test('fileSeeds reads the file at each lookup, and finds no nodes if it does not
   t.deepEqual(await seeds.lookup(signal), [])
 })
 
-test('fileSeeds reads UTF-8 and UTF-16, with and without a byte-order mark, and all line ends', async (t) => {
+test('fileSeeds reads UTF-8 with any line ends, quotes and byte-order mark, and names the cause for another file', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-seeds-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const path = join(folder, 'seeds')
-  const encodings: Readonly<Record<string, (text: string) => Buffer>> = {
-    'UTF-8': (text) => Buffer.from(text),
-    'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
-    'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
-  }
-  for (const [name, encode] of Object.entries(encodings)) {
-    for (const mark of ['', '\uFEFF']) {
-      for (const end of ['\n', '\r\n', '\r']) {
-        const lines = ['# für uns, 一', '', ' ws://a:7000 # ours', 'ws://b:7000,\tws://c:7000', '']
-        writeFileSync(path, encode(mark + lines.join(end)))
-        const found = await fileSeeds(path).lookup(signal)
-        t.deepEqual(found, ['ws://a:7000', 'ws://b:7000', 'ws://c:7000'], `${name} ${JSON.stringify(mark + end)}`)
-      }
+  const lines = ['# für uns, 一', '', ' ws://a:7000 # ours', '"ws://b:7000",\tws://c:7000', '']
+  for (const mark of ['', '\uFEFF'])
+    for (const end of ['\n', '\r\n', '\r']) {
+      writeFileSync(path, mark + lines.join(end))
+      const found = await fileSeeds(path).lookup(signal)
+      t.deepEqual(found, ['ws://a:7000', 'ws://b:7000', 'ws://c:7000'], JSON.stringify(mark + end))
     }
+  for (const [content, message] of [
+    [Buffer.from('\uFEFFws://a:7000', 'utf16le'), /seeds is not UTF-8.*save it as UTF-8/],
+    [Buffer.from('ws://a:7000', 'utf16le'), /seeds has a NUL character/],
+    ['ws://a:7000\n\0', /seeds has a NUL character/],
+  ]) {
+    writeFileSync(path, content)
+    await t.throwsAsync(fileSeeds(path).lookup(signal), { message })
   }
 })
 

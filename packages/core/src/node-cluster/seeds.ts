@@ -176,7 +176,7 @@ function cancelOn(signal: AbortSignal, resolver: DnsResolver, questions: readonl
 
 /**
  * Finds the addresses in a text file, which is read at each lookup. Separate them by commas or white space. A `#` begins a
- * comment. The file is UTF-8 or UTF-16, with or without a byte-order mark. A missing file means that there are no nodes
+ * comment. The file must be UTF-8. A missing file means that there are no nodes
  * yet. To change the file, write a new one and rename it, or a node may read half of it.
  *
  * @throws {InvalidOptionError}
@@ -187,24 +187,17 @@ export function fileSeeds(path: string): Discovery {
 }
 
 async function readAddresses(path: string, signal: AbortSignal): Promise<readonly string[]> {
+  let text: string
   try {
-    const bytes = await readFile(path, { signal })
-    return addressesIn(new TextDecoder(encodingOf(bytes)).decode(bytes))
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw error
+    text = new TextDecoder('utf-8', { fatal: true }).decode(await readFile(path, { signal }))
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    if (code === 'ENOENT') return []
+    if (code !== 'ERR_ENCODING_INVALID_ENCODED_DATA') throw cause
+    throw new Error(`${path} is not UTF-8, but perhaps UTF-16; save it as UTF-8`, { cause })
   }
-}
-
-/** Programs of Windows write UTF-16, with or without the byte-order mark. */
-function encodingOf(bytes: Uint8Array): string {
-  // Neither byte of the mark occurs in UTF-8.
-  if (bytes[0] === 0xff) return 'utf-16le'
-  if (bytes[0] === 0xfe) return 'utf-16be'
-  // In UTF-16 one of the two bytes of an ASCII character is 0.
-  const zero = bytes.indexOf(0)
-  if (zero === -1) return 'utf-8'
-  return zero % 2 === 0 ? 'utf-16be' : 'utf-16le'
+  if (text.includes('\0')) throw new Error(`${path} has a NUL character, as UTF-16 does; save it as UTF-8, without NUL`)
+  return addressesIn(text)
 }
 
 export interface EnvSeedsOptions {
@@ -235,6 +228,6 @@ export function envSeeds(options: EnvSeedsOptions = {}): Discovery {
 function addressesIn(text: string): string[] {
   return text
     .split(/[\r\n]/)
-    .flatMap((line) => line.replace(/#.*/, '').split(/[\s,]+/))
+    .flatMap((line) => line.replace(/#.*/, '').split(/[\s,"']+/))
     .filter((address) => address !== '')
 }

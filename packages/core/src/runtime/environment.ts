@@ -1,44 +1,72 @@
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** The last line of a name that has swallowed other text. A comment does not match. */
-const LAST_NAME = /(?:^|\n)[^\S\n]*(?:export\s+|set\s+|SET\s+|\$env:)?([A-Z][A-Z\d_]*)\s*$/
 const SAVE = 'save the file as UTF-8 without a byte-order mark'
+const MARK = `a byte-order mark precedes it; ${SAVE}`
+
+/** The forms that Node misreads in a text without a byte-order mark, each with its repair. */
+const MISREAD = [
+  { form: /\r(?!\n)/g, repair: '\n', cause: 'lines end with only a CR; end each line with LF or CRLF' },
+  { form: /=[ \t]+$/gm, repair: '=', cause: 'only spaces follow the "=" above it; remove them' },
+] as const
 
 /**
- * Finds the variables that `--env-file` and `process.loadEnvFile` have misread. Node makes a byte-order mark part of the next name, and
- * Node 20 does the same with a line of spaces. Such a variable is only reported: if it took effect with an update, a node could
- * start with another folder or secret.
+ * Finds the settings that Node has lost when it read the files of `--env-file`, or the default file of `process.loadEnvFile`. They are
+ * only reported, because the program may not have loaded that default file.
  *
  * @param settings the variables that the caller reads
+ * @param flags the arguments of Node
  * @returns the cause and the way out for each. No line contains a value
  */
-export function lostVariables(env: Environment, settings: readonly string[]): string[] {
-  return Object.keys(env).flatMap((key) => lostInName(key) ?? lostInValue(key, env, settings) ?? [])
-}
-
-function lostInName(key: string): string | null {
-  if (key.startsWith('\uFFFD\uFFFD')) return `the .env file has no effect, because it is saved as UTF-16; ${SAVE}`
-  const name = LAST_NAME.exec(key)?.[1]
-  return name === undefined || name === key ? null : `${name} in the .env file has no effect, because ${causeIn(key)}`
-}
-
-function causeIn(key: string): string {
-  if (key.includes('\uFEFF')) return `a byte-order mark precedes it; ${SAVE}`
-  if (/^\s*\n/.test(key)) return 'a line of spaces or tabs precedes it; empty that line'
-  if (key.includes('\n')) return 'an indented comment or a line without "=" precedes it; begin that line with #'
-  return 'a tab, a special space or a word is beside its name; write NAME=value'
-}
-
-/** Node 24 takes the next line as the value of `KEY= `. Both versions join lines that end with only a CR. */
-function lostInValue(key: string, env: Environment, settings: readonly string[]): string | null {
-  // npm passes the text of a script, which may begin with an assignment.
-  if (key.startsWith('npm_')) return null
-  const value = String(env[key])
+export function lostVariables(
+  env: Environment,
+  settings: readonly string[],
+  flags: readonly string[] = process.execArgv,
+): string[] {
   const unset = settings.filter((setting) => env[setting] === undefined)
-  const next = unset.find((setting) => value.startsWith(`${setting}=`))
-  if (next !== undefined)
-    return `${next} in the .env file has no effect, because only spaces follow "${key}=" above it; remove them`
-  const joined = settings.includes(key) ? unset.find((setting) => value.includes(`${setting}=`)) : undefined
-  if (joined === undefined) return null
-  return `${joined} has no effect, because it is part of the value of ${key}; close each quote, and end each line with LF or CRLF`
+  const named = flags.flatMap((flag, i) => {
+    const match = /^--env-file(?:-if-exists)?(?:=(.*))?$/.exec(flag)
+    return match === null ? [] : (match[1] ?? flags[i + 1] ?? [])
+  })
+  // This one shows in the environment, so it is found in a file of any name.
+  const marked = unset.filter((setting) => env[`\uFEFF${setting}`] !== undefined)
+  const others = unset.filter((setting) => !marked.includes(setting))
+  return [
+    ...marked.map((setting) => `${setting} in the .env file has no effect, because ${MARK}`),
+    ...[...new Set([...named, '.env'])].flatMap((file) => lostInFile(file, others)),
+  ]
+}
+
+function lostInFile(file: string, unset: readonly string[]): string[] {
+  // Pages import this module too.
+  const { readFileSync, statSync } = process.getBuiltinModule('node:fs')
+  const { parseEnv } = process.getBuiltinModule('node:util')
+  let bytes: Buffer
+  try {
+    // A secret manager may provide a named pipe, and a second read of that would block.
+    if (!statSync(file).isFile()) return []
+    bytes = readFileSync(file)
+  } catch {
+    // Node has not read that file either.
+    return []
+  }
+  let text: string
+  try {
+    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+  } catch {
+    return [`Node misreads ${file}, because it is not UTF-8, but perhaps UTF-16; ${SAVE}`]
+  }
+  if (text.includes('\0')) return [`Node misreads ${file}, because it has a NUL character, as UTF-16 does; ${SAVE}`]
+
+  const asNodeReads = parseEnv(bytes.toString())
+  const lost = new Set(unset.filter((setting) => asNodeReads[setting] === undefined))
+  const foundIn = (repaired: string, cause: string): string[] =>
+    Object.keys(parseEnv(repaired))
+      .filter((name) => lost.delete(name))
+      .map((name) => `${name} in ${file} has no effect, because ${cause}`)
+  const lines = foundIn(text, MARK)
+  for (const { form, repair, cause } of MISREAD) {
+    text = text.replace(form, repair)
+    lines.push(...foundIn(text, cause))
+  }
+  return lines
 }

@@ -1,0 +1,54 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseEnv } from 'node:util'
+import test from 'ava'
+import { lostVariables } from './environment.ts'
+
+/** The warnings about a file that Node has loaded. */
+function warningsFor(t, content, flagsOf = (file) => [`--env-file=${file}`]) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-env-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'node.env')
+  writeFileSync(file, content)
+  const env = parseEnv(content.toString())
+  return { env, warnings: lostVariables(env, ['DATA_FOLDER', 'PORT'], flagsOf(file)) }
+}
+
+test('a setting of a .env file takes effect without a warning, in each form that Node reads', (t) => {
+  for (const before of ['', 'export ', 'A=1\n  \n', 'A=1\r\n  # a comment\r\n', 'A=1\n\t', '# PORT=1\n', '\uFEFFA=1\n'])
+    for (const value of ['private', '"private"', "'private' # a comment\r"]) {
+      const { env, warnings } = warningsFor(t, `${before}DATA_FOLDER=${value}\n`)
+      t.deepEqual([env.DATA_FOLDER, warnings], ['private', []], JSON.stringify(before + value))
+    }
+})
+
+test('one warning names a setting that Node loses, and the cause, but not the value', (t) => {
+  const causes = {
+    '\uFEFF': /byte-order mark/,
+    '\uFEFFexport ': /byte-order mark/,
+    'ZONE= \n': /only spaces/,
+    'ZONE= \r\n': /only spaces/,
+    'ZONE=a\r': /LF or CRLF/,
+    '# a comment\r': /LF or CRLF/,
+  }
+  for (const flagsOf of [undefined, (file) => ['--env-file-if-exists', file]])
+    for (const [before, cause] of Object.entries(causes)) {
+      const { warnings } = warningsFor(t, `${before}DATA_FOLDER=hidden\n`, flagsOf)
+      t.is(warnings.length, 1, JSON.stringify(before))
+      t.regex(warnings[0], cause)
+      t.regex(warnings[0], /^DATA_FOLDER (?!.*hidden)/)
+    }
+})
+
+test('a warning names a .env file that is no text in UTF-8', (t) => {
+  const text = 'DATA_FOLDER=données\n'
+  const files = [
+    Buffer.from(`\uFEFF${text}`, 'utf16le'),
+    Buffer.from('PORT=1\n', 'utf16le'),
+    Buffer.from(text, 'latin1'),
+    `${text}\0`,
+  ]
+  for (const content of files)
+    t.regex(warningsFor(t, content).warnings.join(), /^Node misreads \S+node\.env, .*save the file as UTF-8/)
+})
