@@ -1,5 +1,6 @@
 /** Sends the requests of an HTTP client, and repeats them through outages. Each POST has a key, so it takes effect once. */
 import { Attempt, errorOf, type Fields, HttpError, isTransient, jsonOf, onAbort, randomId } from './attempt.ts'
+import { fetchOverHttp1 } from './http1.ts'
 import { PROOF_TYPE, SHARED_PATH, SHARED_SILENCE_MS } from './shared-connection.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { revived, toJson } from './tagged-json.ts'
@@ -8,7 +9,10 @@ import { revived, toJson } from './tagged-json.ts'
 export interface HttpClientOptions {
   /** The credential for `admit`, sent as `Authorization: Bearer`. A function is called before each attempt. Default none. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
-  /** Replaces the global `fetch`, for example to add headers or `credentials`. Such a client shares no connection with other tabs. */
+  /**
+   * Sends the requests, for example to add headers or `credentials`. Such a client shares no connection with other tabs. Default: the
+   * global `fetch`, but `node:https` for HTTPS on Node.
+   */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined
 }
 
@@ -47,8 +51,7 @@ const HEDGE_MS = 5_000
 const AUTOMATIC_PREFIX = 'troupe-auto-'
 const AUTOMATIC_MS = 600_000
 const EVENTS = { accept: 'text/event-stream, application/problem+json' }
-/** A node of 0.1.0 answers with events or a result instead, for which it must not wait. */
-const PROOF = { accept: `${PROOF_TYPE}, application/problem+json`, prefer: 'wait=0' }
+const PROOF = { accept: `${PROOF_TYPE}, application/problem+json` }
 
 const isJson = (status: number, type: string): boolean => status === 204 || type.startsWith('application/json')
 const isEvents = (status: number, type: string): boolean => status === 200 && type.startsWith('text/event-stream')
@@ -231,7 +234,7 @@ export class Endpoint {
 
   /** @returns a successful response of the handler */
   async #send(request: Outgoing, attempt: Attempt, timeoutMs: number, token: string | undefined): Promise<Response> {
-    const { fetch: send = fetch } = this.#options
+    const { fetch: send = fetchOverHttp1 } = this.#options
     const { path, body } = request
     // The constructor must accept a path, because a server that renders a page also loads its modules.
     if (!/^http/i.test(this.#url) && this.#options.fetch === undefined && !('location' in globalThis))

@@ -1,4 +1,5 @@
-import { createHash, getFips } from 'node:crypto'
+import { getFips, hash } from 'node:crypto'
+import { fetchOverHttp1 } from '../http-client/http1.ts'
 import { S3Error } from './answers.ts'
 import { CredentialCache, type S3CredentialProvider, type S3Credentials } from './credentials.ts'
 import { redirectOf } from './redirects.ts'
@@ -128,12 +129,12 @@ async function sendSigned(to: URL, request: S3Request, signing: Signing, signal:
     ...(sessionToken && { sessionToken }),
   }).sign()
   // `fetch` would send the session token and the body to any target of a redirect.
-  return fetch(url, { method, headers, body: body ?? null, signal, redirect: 'manual' })
+  return fetchOverHttp1(url.href, { method, headers, body: body ?? null, signal, redirect: 'manual' })
 }
 
 /** A bucket with Object Lock refuses a part without a checksum. MD5 is the one that all servers know, but FIPS mode lacks it. */
 function checksumOf(body: Uint8Array): Record<string, string> {
-  return getFips() ? {} : { 'content-md5': createHash('md5').update(body).digest('base64') }
+  return getFips() ? {} : { 'content-md5': hash('md5', body, 'base64') }
 }
 
 /** Signature Version 4 leaves only the unreserved characters of RFC 3986 as they are. */
