@@ -15,11 +15,11 @@ export interface Subscription {
   last: string | undefined
 }
 
-/** No entity type has this name, and a node of 0.1.0 answers it with 404. */
+/** No entity type has this name. */
 export const SHARED_PATH = '/entities/$events'
 /** A GET that accepts this type gets a proof in the place of its events. */
 export const PROOF_TYPE = 'application/troupe-proof'
-/** Tells a subscriber to send a request of its own, because the server has refused the shared one. A node of 0.1.0 always does. */
+/** Tells a subscriber to send a request of its own, because the server has refused the shared one. */
 export const ALONE = 'alone'
 /** The server sends a comment every 5 s. */
 export const SHARED_SILENCE_MS = 15_000

@@ -74,9 +74,9 @@ export class Subscriptions {
           this.#register(reader)
           void this.#update()
         }
-        await new Promise<void>((resolve) => {
-          reader.wake = resolve
-        })
+        const { promise, resolve } = Promise.withResolvers<void>()
+        reader.wake = resolve
+        await promise
       }
       reader.unreadLength = 0
       for (const fields of reader.unread.splice(0)) {

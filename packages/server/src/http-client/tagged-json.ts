@@ -7,7 +7,7 @@ const TAGS: Readonly<Record<string, (content: unknown) => { readonly value: unkn
   $bigint: (text) => (matches(text, /^-?\d{1,2400}$/) ? { value: BigInt(text) } : null),
   $number: (text) => (matches(text, /^(NaN|-?Infinity|-?\d[\d.e+-]*)$/) ? { value: Number(text) } : null),
   $date: (text) => (isDate(text) ? { value: new Date(text) } : null),
-  $bytes: (text) => (typeof text === 'string' ? { value: bytesOf(text) } : null),
+  $bytes: (text) => (typeof text === 'string' ? { value: Uint8Array.fromBase64(text) } : null),
   $set: (items) => (Array.isArray(items) ? { value: new Set(items.map(revived)) } : null),
   $map: (pairs) =>
     Array.isArray(pairs) && pairs.every((pair) => Array.isArray(pair) && pair.length === 2)
@@ -44,7 +44,7 @@ function tagged(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) }
   if (Array.isArray(value)) return Array.from(value, tagged)
   if (value instanceof Date) return { $date: value.toISOString() }
-  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (value instanceof Uint8Array) return { $bytes: value.toBase64() }
   if (value instanceof Set) return { $set: tagged([...value]) }
   if (value instanceof Map) return { $map: tagged([...value]) }
   if (!isPlain(value)) throw new TypeError(`${(value as object).constructor?.name} has no JSON form; send plain data`)
@@ -80,17 +80,4 @@ function isDate(text: unknown): text is string {
   if (!matches(text, /^([+-]\d\d)?\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/)) return false
   const [day] = text.split('T')
   return !Number.isNaN(Date.parse(text)) && new Date(day!).toISOString().startsWith(day!)
-}
-
-function base64Of(bytes: Uint8Array): string {
-  let text = ''
-  for (let at = 0; at < bytes.length; at += 4_096) text += String.fromCharCode(...bytes.subarray(at, at + 4_096))
-  return btoa(text)
-}
-
-function bytesOf(base64: string): Uint8Array {
-  const text = atob(base64)
-  const bytes = new Uint8Array(text.length)
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
-  return bytes
 }

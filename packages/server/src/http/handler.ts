@@ -20,28 +20,14 @@ export interface HttpHandlerOptions {
 /** Both functions serve the same routes, and work without `this`. */
 export interface HttpHandler {
   /** For Hono, Next.js and other servers of the Fetch API. It never rejects. @param request Hono's `c.req` also works behind middleware that reads the body */
-  readonly fetch: <Given extends object = Request>(
-    request: PlainOr<Request, HonoRequest, Given>,
-    client?: FetchClient,
-  ) => Promise<Response>
+  readonly fetch: (request: Request | HonoRequest, client?: FetchClient) => Promise<Response>
   /** For `node:http`, Express, NestJS and Fastify, also behind their body parsers. It calls `next` for all other paths, and otherwise answers them with 404. */
-  readonly node: <Given extends object = IncomingMessage, Reply extends object = ServerResponse>(
-    request: PlainOr<IncomingMessage, FastifyRequest, Given>,
-    response: PlainOr<ServerResponse, FastifyReply, Reply>,
+  readonly node: (
+    request: IncomingMessage | FastifyRequest,
+    response: ServerResponse | FastifyReply,
     next?: () => void,
   ) => void
 }
-
-/**
- * A caller may pass a `Plain` or a `Wrapped` value. A function that is declared with the handler's type sees a `Plain` one, as in 0.1.0,
- * and may test for a `Wrapped` one, as in 0.2.0. A union would force that test on it.
- *
- * `Omit` keeps `instanceof` from ruling out `Wrapped`. `Parameters`, `call` and spies take only `Plain` values, as in 0.3.0: only `any`
- * could accept a `Wrapped` value and be used as a `Plain` one, and it gives the parameters of callbacks no types.
- */
-type PlainOr<Plain, Wrapped, Given> = Given extends unknown
-  ? Plain | (Omit<Plain, never> & Wrapped) | ([Given] extends [Wrapped] ? Given : never)
-  : never
 
 export const DEFAULT_PATH = '/troupe'
 
@@ -67,7 +53,7 @@ export function httpHandler(system: ActorSystem, options: HttpHandlerOptions = {
   const path = (options.path ?? DEFAULT_PATH).replace(/\/$/, '')
   const origins = new Set((options.origins ?? defaultOrigins.get(system))?.map((origin) => originOf(origin)!))
   const service = new HttpService(system, requests, path, origins)
-  // Before Node 24, the requests of one connection share a context, in which `admit` may call `enterWith`.
+  // `admit` may call `enterWith`, which must not reach the caller's context.
   const serve = (exchange: Exchange): void => void runContained(() => service.serve(exchange))
   return {
     fetch: (request, client) => new Promise((resolve) => serve(new FetchExchange(request, client, resolve))),

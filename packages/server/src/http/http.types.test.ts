@@ -60,17 +60,13 @@ export async function calls(info: RunInfo): Promise<void> {
   await workflows(page, Refund).get('a').signal('reject')
 }
 
-// Wrappers that were written for 0.1.0 and for 0.2.0.
+// A handler takes plain and wrapped requests.
 declare const handler: HttpHandler
 declare const hono: HonoRequest
 declare const fastify: FastifyRequest
 declare const reply: FastifyReply
 export const wrappers: readonly HttpHandler[] = [
-  {
-    fetch: (request, client) => handler.fetch(request.headers.has('a') ? request : new Request(request), client),
-    node: (request, response, next) => handler.node(request, response.setHeader('a', request.url ?? ''), next),
-  },
-  { fetch: (request: Request) => handler.fetch(request), node: (...all) => handler.node(...all) },
+  { fetch: (...all) => handler.fetch(...all), node: (...all) => handler.node(...all) },
   { ...handler, fetch: (request) => handler.fetch('raw' in request ? request.raw : request) },
   {
     fetch: (request) => handler.fetch(request instanceof Request ? request : request.raw),
@@ -86,21 +82,9 @@ void handler.fetch({})
 // @ts-expect-error: no response
 handler.node(fastify, {})
 
-// Wrappers that take their types from `Parameters` have the plain requests, as in 0.3.0.
-const fetchLogged = (...all: Parameters<HttpHandler['fetch']>) => handler.fetch(...all)
-const nodeLogged = (...all: Parameters<HttpHandler['node']>) => handler.node(...all)
 void handler.fetch(hono)
 handler.node(fastify, reply)
-void fetchLogged(hono.raw)
-nodeLogged(fastify.raw, reply.raw)
-export const headers = (...[request]: Parameters<HttpHandler['fetch']>) =>
-  request.headers.forEach((value) => void value.trim())
-export const listened = (...[request, response]: Parameters<HttpHandler['node']>): IncomingMessage => {
-  response.on('error', (error) => void error.message).setHeader('a', 'b')
-  return request.on('error', (error) => void error.message)
-}
-export const copied = (request: Parameters<HttpHandler['fetch']>[0]) => new Request(request.url, request)
-export const plain = (...[, response]: Parameters<HttpHandler['node']>): ServerResponse => response
+handler.node satisfies (request: IncomingMessage, response: ServerResponse) => void
 handler.fetch satisfies (request: Request, bindings: { incoming: IncomingMessage }) => unknown
 
 // A new option of a start or an add must join the list, so that clients and the outbox refuse it until they pass it on.

@@ -1,5 +1,5 @@
 /** Reads the untrusted parts of a request. Each function throws a {@link Problem} that names the way out. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { revived, toJson } from '../http-client/tagged-json.ts'
 import type { Exchange } from './exchange.ts'
 import { Problem } from './problems.ts'
@@ -112,7 +112,7 @@ export function fingerprintOf(payload: unknown): string {
     typeof value !== 'object' || value === null || Array.isArray(value)
       ? value
       : Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-  return createHash('sha256').update(toJson(payload, sorted)).digest('base64url').slice(0, 22)
+  return hash('sha256', toJson(payload, sorted), 'base64url').slice(0, 22)
 }
 
 /** The time of `Prefer: wait=SECONDS` (RFC 7240), in ms. */

@@ -2,7 +2,7 @@
  * A proxy or middleware may guard routes by their path, and sees no path inside the body of the shared request. So that request
  * serves a subscription only with a proof that a recent GET of its own URL has reached the handler, for the same caller.
  */
-import { createHash, createHmac, scryptSync, timingSafeEqual } from 'node:crypto'
+import { createHmac, hash, scryptSync, timingSafeEqual } from 'node:crypto'
 import { type ActorSystem, actor, type Extension, extension, type Protocol, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 
@@ -84,5 +84,5 @@ export class Proofs {
 
 /** A digest, which tells a client nothing about the node. */
 function nameOf({ id }: Ref<Issuer>): string {
-  return createHash('sha256').update(id).digest('base64url').slice(0, 22)
+  return hash('sha256', id, 'base64url').slice(0, 22)
 }

@@ -351,7 +351,7 @@ test('the followers of a client share one connection, and a loop that reads noth
   await until(() => open.size === 0)
 })
 
-test('httpClient gives each follower a request of its own if the server has no shared route, as in 0.1.0', async (t) => {
+test('httpClient gives each follower a request of its own if the server has no shared route', async (t) => {
   const refuse = (response) =>
     response.writeHead(404, { 'content-type': 'application/problem+json' }).end('{"code":"NOT_FOUND"}')
   const { boards, open, waiting } = await fronted(t, (request, response) => {
@@ -478,7 +478,7 @@ test('the clients of pages share a connection if they have the same token, and c
   }
 })
 
-test('a second tab gets a response on the route that it follows, as the tests of the template of 0.1.0 expect', async (t) => {
+test('a second tab gets a response on the route that it follows', async (t) => {
   const { handler } = await node()
   const proofs = []
   const server = createServer((request, response) => {

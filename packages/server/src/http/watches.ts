@@ -75,9 +75,8 @@ export class OpenWatches {
     if (request.isRevoked) throw revoked()
     const { id } = request.caller
     const watch = new Watch(this, watched, this.#enter(watched))
-    const account = this.#callers.get(id) ?? { watches: new Set(), bytes: 0 }
+    const account = this.#callers.getOrInsert(id, { watches: new Set(), bytes: 0 })
     account.watches.add(watch)
-    this.#callers.set(id, account)
     this.count(watch, WATCH_BYTES + watched.payloadBytes)
     return watch
   }

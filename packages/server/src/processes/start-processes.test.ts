@@ -58,8 +58,10 @@ test('nodes have joined at the start, and keep their data through kills, restart
   await Promise.all(cluster.processes.map((one) => one.restart()))
   await cluster.add('late')
   t.is(await ask('late', 'add'), 2)
-  t.is(await cluster.get('late').kill('SIGTERM'), 0)
-  await cluster.stop()
+  {
+    await using _ended = cluster
+    t.is(await cluster.get('late').kill('SIGTERM'), 0)
+  }
 
   t.true(system.stopped)
   t.false(existsSync(cluster.folder))

@@ -54,6 +54,8 @@ export interface ProcessCluster {
   connect(options?: Partial<CreateSystemOptions>): Promise<ActorSystem>
   /** Stops the systems of `connect`, kills all processes, and deletes the temporary folder. */
   stop(): Promise<void>
+  /** The same as `stop()`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 const WHERE = 'startProcesses'
@@ -202,6 +204,10 @@ class Cluster implements ProcessCluster {
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
     return this.#stopped
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
   }
 
   async #stop(): Promise<void> {

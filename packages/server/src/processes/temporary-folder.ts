@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 /**
- * Waits until its parent has ended, and then until the other children have noticed that and write no more. The option `maxRetries` of
- * Node 20 would not delete the files that they have written meanwhile.
+ * Waits until its parent has ended, and then until the other children have noticed that and write no more. It tries again
+ * if they have written files meanwhile.
  */
 const CLEANER = `
 let tries = 120
