@@ -467,18 +467,17 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
 })
 
 test('each command names a misread variable of a .env file once, without its value', async (t) => {
-  for (const env of [{ '\uFEFFTROUPE_TOKEN': 'hunter2' }, { ZONE: 'TROUPE_TOKEN=hunter2' }]) {
-    for (const args of [['status'], ['dev', 'missing.ts'], ['node', 'missing.ts']]) {
-      const { err } = await called(args, { env })
-      t.is(err.match(/^TROUPE_TOKEN in the .env file has no effect/gm)?.length, 1, args[0])
-      t.notRegex(err, /hunter2/)
-    }
-    const { err } = await called(['status', '--json'], { env })
-    t.deepEqual(
-      err.split('\n').flatMap((line) => Object.keys(JSON.parse(line))),
-      ['warning', 'error'],
-    )
+  const env = { '\uFEFFTROUPE_TOKEN': 'hunter2' }
+  for (const args of [['status'], ['dev', 'missing.ts'], ['node', 'missing.ts']]) {
+    const { err } = await called(args, { env })
+    t.is(err.match(/^TROUPE_TOKEN in the .env file has no effect/gm)?.length, 1, args[0])
+    t.notRegex(err, /hunter2/)
   }
+  const { err } = await called(['status', '--json'], { env })
+  t.deepEqual(
+    err.split('\n').flatMap((line) => Object.keys(JSON.parse(line))),
+    ['warning', 'error'],
+  )
 })
 
 test('node refuses an unknown flag', async (t) => {
@@ -560,7 +559,7 @@ slowTest(
     t.regex((await called(['doctor'], { folder })).err, /^\S+package\.json is not valid JSON: [^\n]+$/)
     writeFileSync(join(folder, 'shop.ts'), '\uFEFFexport {}', 'utf16le')
     for (const command of ['sim', 'node'])
-      t.regex((await called([command, 'shop.ts'], { folder })).err, /shop\.ts is UTF-16/)
+      t.regex((await called([command, 'shop.ts'], { folder })).err, /shop\.ts is not UTF-8/)
   },
 )
 
@@ -731,9 +730,9 @@ slowTest('sim finds a violation in a project, replay repeats it, and check judge
   const [, repro] = /^again: npx troupe replay (\S+)$/m.exec(found.out) ?? []
   t.is(repro, join('sim-failures', 'forgetful-0', 'repro.json'), found.out)
 
-  // As PowerShell saves it.
+  // As an editor of Windows saves it.
   const edited = readFileSync(join(folder, repro!), 'utf8').replaceAll('\n', '\r\n')
-  writeFileSync(join(folder, repro!), `\uFEFF${edited}`, 'utf16le')
+  writeFileSync(join(folder, repro!), `\uFEFF${edited}`)
   const replayed = await called(['replay', repro!, '--json'], { folder })
   t.is(replayed.status, 1, replayed.err)
   t.like(JSON.parse(replayed.out), { scenario: 'forgetful', isSame: true })

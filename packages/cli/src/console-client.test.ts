@@ -7,6 +7,7 @@ import { text as textOf } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { serveConsole } from '@troupe/console'
+import { verdictOf } from '@troupe/console/internal'
 import { actor, alwaysResume, createSystem, protocol } from '@troupe/core'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -229,8 +230,7 @@ test('a node that does not respond fails status, and keeps its name from meaning
   const { url } = await served(t)
   const view = await new ConsoleClient({ url }, { env: {} }).cluster()
   const silent = [HOSTILE, 'frozen'].map((name, i) => ({ uid: `uid-${i}`, name }))
-  // As a console of 0.1.0, it sends no verdict.
-  const body = JSON.stringify({ ...view, silent, verdict: undefined })
+  const body = JSON.stringify({ ...view, silent, verdict: verdictOf({ ...view, silent }, new Map()) })
   const env = { TROUPE_CONSOLE: await mock(t, (_, response) => response.end(body)) }
 
   const { status, out } = await called(['status'], { env })

@@ -61,7 +61,7 @@ export async function run(
       terminal.err(isJson ? JSON.stringify({ error: error.message }) : error.message)
       return error instanceof CommandError ? error.status : CALLED_WRONGLY
     }
-    terminal.err(error instanceof Error ? (error.stack ?? error.message) : String(error))
+    terminal.err(Error.isError(error) ? (error.stack ?? error.message) : String(error))
     return FAILED
   }
 }

@@ -71,19 +71,16 @@ test('a data folder in use is rejected with the process id until that process re
   await (await openDataFolder(folder, 5)).release()
 })
 
-test('a PUT that replaces a file is answered with 200, but with 201 on a folder of an earlier release', async (t) => {
+test('a PUT that replaces a file is answered with 200, also on a folder of an earlier release', async (t) => {
   const fresh = await scratch(t)
   const earlier = await scratch(t)
   await writeFile(join(earlier, 'cluster.json'), '{"format":3,"size":3}')
-  for (const [folder, status] of [
-    [fresh, 200],
-    [earlier, 201],
-  ] as const) {
+  for (const folder of [fresh, earlier]) {
     await (await openDataFolder(folder, 3)).release()
-    const { isPutAlways201, release } = await openDataFolder(folder, 3)
-    const { url, stop } = await startMemoryCluster({ folder, size: 3, port: 0, isPutAlways201, log: false })
+    const { release } = await openDataFolder(folder, 3)
+    const { url, stop } = await startMemoryCluster({ folder, size: 3, port: 0, log: false })
     const put = async () => (await fetch(`${url}/a`, { method: 'PUT', body: 'a' })).status
-    t.deepEqual([await put(), await put()], [201, status])
+    t.deepEqual([await put(), await put()], [201, 200])
     await stop()
     await release()
     t.is(await readFile(join(folder, 'cluster.json'), 'utf8'), '{"format":5,"size":3}\n')

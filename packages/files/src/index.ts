@@ -20,6 +20,6 @@ export type { FileSystemOptions, FileSystemStatus, ScrubResult }
  * ```
  * @returns rejects with `InvalidOptionError`, `UnknownOptionError` or `FileInUseError`
  */
-export async function fileSystem(system: ActorSystem, options: FileSystemOptions = {}): Promise<Required<Files>> {
+export async function fileSystem(system: ActorSystem, options: FileSystemOptions = {}): Promise<Files> {
   return filesOf(await joinFileSystem(system, options))
 }

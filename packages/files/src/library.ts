@@ -24,8 +24,8 @@ export interface Files {
   status(): Promise<FileSystemStatus>
   /** Reads all replicas now. The nodes then replace the damaged ones. */
   scrub(): Promise<ScrubResult>
-  /** Frees the blocks that the names do not know, within a few minutes instead of a week. Only a fake may lack it, so annotate with `Required<Files>`. */
-  purge?(): Promise<void>
+  /** Frees the blocks that the names do not know, within a few minutes instead of a week. */
+  purge(): Promise<void>
   /** Starts to move all data off a storage node. Stop the node when `status` says `isDrained`. */
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>
@@ -74,7 +74,7 @@ export interface FolderInfo {
 
 const PAGE = 500
 
-export function filesOf(files: FileSystem): Required<Files> {
+export function filesOf(files: FileSystem): Files {
   return {
     async write(path, content, options = {}) {
       // After a refusal, nothing would listen. A read of the stream still gets its error.

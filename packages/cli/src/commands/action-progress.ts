@@ -39,7 +39,7 @@ export async function performAction<Progress>(
     }
   } catch (error) {
     // Errors of the connection have a code.
-    if (!(error instanceof Error && 'code' in error)) throw error
+    if (!(Error.isError(error) && 'code' in error)) throw error
   }
   const what = `The connection was lost after at least ${latest === null ? 0 : countOf(latest)} items, which has ended the action. ${again}`
   throw new CommandError(what, UNREACHABLE)

@@ -282,7 +282,6 @@ export async function remove(node: string, options: ActionOptions, terminal: Ter
   const isRemoved = [...listing.values()].every(({ givenUp }) => givenUp?.includes(node))
   const outcome = listing.size === 0 ? 'has no replicas. Stop it if it is still running.' : 'has no other replicas.'
   terminal.out(options.json ? JSON.stringify({ node, isRemoved }) : `${plain(node)} ${outcome}`)
-  // Scripts for 0.4.0 expect success once the store has accepted the node.
   return DONE
 }
 

@@ -362,7 +362,7 @@ async function explained(work: () => Promise<void>): Promise<number> {
     await work()
     return DONE
   } catch (error) {
-    const isKnown = error instanceof TroupeError || (error instanceof Error && 'syscall' in error)
+    const isKnown = error instanceof TroupeError || (Error.isError(error) && 'syscall' in error)
     throw isKnown ? new CommandError(plain(error.message)) : error
   }
 }

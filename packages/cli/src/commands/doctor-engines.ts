@@ -66,7 +66,7 @@ function driversIn(project: string): Set<string> {
       }
     } catch (error) {
       // A folder that the user cannot read, such as the data of a container, has no sources.
-      if (!(error instanceof Error && 'syscall' in error)) throw error
+      if (!(Error.isError(error) && 'syscall' in error)) throw error
     }
   }
   return drivers

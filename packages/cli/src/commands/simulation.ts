@@ -97,9 +97,9 @@ async function outcome(run: () => Promise<number>): Promise<number> {
     const status = await run()
     return status === DONE || status === INTERRUPTED ? status : FAILED
   } catch (error) {
-    if (error instanceof Error && 'path' in error && Reflect.get(error, 'code') === 'ENOENT')
+    if (Error.isError(error) && 'path' in error && Reflect.get(error, 'code') === 'ENOENT')
       throw new CommandError(`File not found: ${error.path}`, CALLED_WRONGLY)
-    const isWrongFile = error instanceof HistoryError || (error instanceof Error && 'syscall' in error)
+    const isWrongFile = error instanceof HistoryError || (Error.isError(error) && 'syscall' in error)
     if (error instanceof UsageError || isWrongFile) throw new CommandError(error.message, CALLED_WRONGLY)
     throw error
   }

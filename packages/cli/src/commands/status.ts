@@ -9,8 +9,6 @@ import {
   nodesOf,
   replicaGroupsOf,
   type SurveyedNode,
-  troubleOf,
-  verdictOf,
 } from '@troupe/console/internal'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
@@ -25,7 +23,8 @@ export interface StatusOptions extends NodeOptions {
 export async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
   const client = new ConsoleClient(options, terminal)
   const view = await client.measured(MEASURED_MS)
-  const [verdict, queues] = await Promise.all([view.verdict ?? ownVerdict(client, view), queueLinesOf(client, view)])
+  const { verdict = [] } = view
+  const queues = await queueLinesOf(client, view)
   if (options.json) {
     const faults = verdict.filter(({ severity }) => severity !== 'notice').map(lineOf)
     terminal.out(JSON.stringify({ ...view, verdict, faults }))
@@ -50,16 +49,6 @@ const HEADING = ['NODE', 'STATE', 'CPU', 'MEMORY', 'MESSAGES/S', 'ACTORS', 'PROB
 
 function lineOf({ cause, remedy }: Fault): string {
   return plain(`${cause}; ${remedy}`)
-}
-
-/** A console of 0.1.0 sends no verdict. */
-async function ownVerdict(client: ConsoleClient, view: ClusterView): Promise<readonly Fault[]> {
-  const counts = namesOf(view, 'workflows').map(async (name) => {
-    const query = { kind: 'workflows', name, show: 'counts', status: 'blocked' }
-    const answer = await inspect<{ readonly blocked?: number }>(client, query)
-    return [name, answer === null ? null : troubleOf(answer.blocked ?? 0)] as const
-  })
-  return verdictOf(view, new Map(await Promise.all(counts)))
 }
 
 /** A queue that does not answer is left out, because the faults of its keyspace say why. */
@@ -174,7 +163,7 @@ function keyspaceLinesOf(view: ClusterView): readonly string[] {
   ])
 }
 
-/** Says where the replicas are. Names the nodes if they differ, or if some do not report it, as in 0.2.0. The summary names an engine. */
+/** Says where the replicas are. Names the nodes if they differ, or if some do not report it. The summary names an engine. */
 function storageLinesOf({ nodes }: ClusterView, keyspace: string, status: KeyspaceView): readonly string[] {
   const namesWith = (storage: KeyspaceView['storage']): readonly string[] =>
     nodes

@@ -46,9 +46,8 @@ export async function waiting(type: string | undefined, options: WaitingOptions,
   ])
   if (type !== undefined && !types.has(type))
     throw new CommandError(`The cluster has no entity type "${type}". It has: ${[...types].join(', ') || 'none'}`)
-  const unlisted = unlistedNodes(view)
-  if (unlisted.length > 0)
-    warn(`The work on ${unlisted.join(', ')} is unknown: no answer, or a version of Troupe up to 0.4.0.`)
+  const unlisted = (view.silent ?? []).map(({ name }) => name)
+  if (unlisted.length > 0) warn(`The work on ${unlisted.join(', ')} is unknown: no answer.`)
   const all: Work[] = waitingOf(view).filter((one) => (type ?? one.type) === one.type)
   for (const name of workflows) if ((type ?? name) === name) all.push(...(await runsOf(client, view, name, warn)))
   const work = all.filter((one) => matches(one, filter))
@@ -101,21 +100,14 @@ async function runsOf(
 ): Promise<readonly Work[]> {
   const isOpen = workflowsOf(nodes.filter(({ uid }) => uid === self)).includes(name)
   const query = new URLSearchParams({ kind: 'workflows', name, show: 'waiting' })
-  // A node of 0.4.0 answers with an array of runs.
   const { waiting: runs } = (isOpen ? await client.get(`/part?${query}`, READ_MS) : {}) as Partial<WaitingRuns>
-  if (runs === undefined)
-    warn(`The runs of ${name} are unknown: this node lacks that workflow, or has Troupe up to 0.4.0.`)
+  if (runs === undefined) warn(`The runs of ${name} are unknown: this node lacks that workflow.`)
   return (runs ?? []).map((one) => ({ type: name, kind: 'run', behind: 0, ...one }))
 }
 
 function partsOf({ nodes }: ClusterView): readonly { name: string; waiting: readonly WaitingView[] }[] {
   const parts = nodes.flatMap((node) => node.parts)
   return parts.flatMap(({ kind, name, status }) => (kind === 'entities' ? { name, waiting: status.waiting ?? [] } : []))
-}
-
-function unlistedNodes({ nodes, silent = [] }: ClusterView): readonly string[] {
-  const older = nodes.filter(({ parts }) => parts.some(({ kind, status }) => kind === 'entities' && !status.waiting))
-  return [...older, ...silent].map(({ name }) => name)
 }
 
 /** A message to a type that no node has joined waits in the type of its sender, which then has to move it. */

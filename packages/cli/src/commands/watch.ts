@@ -10,7 +10,7 @@ export async function watch(options: NodeOptions & { readonly json?: boolean }, 
     for await (const data of eventData(response.setEncoding('utf8'))) show(JSON.parse(data), options.json, terminal)
   } catch (error) {
     // Errors of the connection have a code.
-    if (!(error instanceof Error && 'code' in error)) throw error
+    if (!(Error.isError(error) && 'code' in error)) throw error
   }
   if (terminal.closed?.aborted) return DONE
   throw new CommandError('The node has stopped, or the connection to it was lost.', UNREACHABLE)

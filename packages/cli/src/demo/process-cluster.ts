@@ -26,13 +26,12 @@ const LOOKUP_MS = 100
 
 /** Starts storage nodes and a gateway as processes of `troupe files serve`, on loopback. `stop` kills them. */
 export async function startProcessCluster(options: ClusterOptions & { readonly log: boolean }): Promise<NodeProcesses> {
-  const { folder, port, size, nodes = nodeNames(size), nameCopies, isPutAlways201 } = options
+  const { folder, port, size, nodes = nodeNames(size), nameCopies } = options
   const log = options.log && printUnlessBanner
   const env = {
     ...UNSET,
     FILES_PORT: String(port),
     FILES_NAME_COPIES: String(nameCopies ?? ''),
-    FILES_ALWAYS_201: isPutAlways201 ? 'yes' : 'no',
   }
   const names = [GATEWAY, ...nodes]
   const processes = await startProcesses(PROGRAM, names.slice(0, MAX_FIRST), { folder, env, log }).catch(explainPort)

@@ -24,7 +24,7 @@ const STOP_MS = 5_000
 /** `troupe demo serve`: runs a cluster until a signal ends it. @returns the exit status */
 export async function serve({ data, port, nodes: size }: ServeOptions, terminal: Terminal): Promise<number> {
   const folder = resolve(terminal.folder, data)
-  const { nodes, save, isPutAlways201, release } = await openDataFolder(folder, size, () =>
+  const { nodes, save, release } = await openDataFolder(folder, size, () =>
     terminal.out(`migrating the names in ${folder}`),
   )
   const signal = untilSignal()
@@ -36,7 +36,6 @@ export async function serve({ data, port, nodes: size }: ServeOptions, terminal:
       size,
       nodes,
       save,
-      isPutAlways201,
       nameCopies: SERVED_NAME_COPIES,
       log: true,
     })

@@ -36,7 +36,7 @@ export async function storeAll(
         stored.push({ ...file, sha256: await storeOne(client, file, (bytes) => progress.add(bytes)) })
         progress.fileDone()
       } catch (error) {
-        failed.push({ name: file.name, error: error instanceof Error ? error : new Error(String(error)) })
+        failed.push({ name: file.name, error: Error.isError(error) ? error : new Error(String(error)) })
       }
     }
   }

@@ -2,8 +2,8 @@
  * The program of `troupe dev` appends each file that it imports to a log. A file, unlike a message, survives a crash of the
  * program, and its threads and child processes can write to it too.
  */
-import { appendFileSync, readFileSync, statSync } from 'node:fs'
-import Module, { createRequire, isBuiltin, type ResolveHook, type ResolveHookContext } from 'node:module'
+import { appendFileSync, statSync } from 'node:fs'
+import { createRequire, type ResolveHookSync, registerHooks } from 'node:module'
 import { dirname, extname, isAbsolute, join, relative, resolve as resolvePath, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -17,20 +17,12 @@ export interface Imported {
 /** `require` and tsx try these for a path that names no file. */
 const EXTENSIONS = ['.js', '.mjs', '.cjs', '.jsx', '.ts', '.mts', '.cts', '.tsx', '.json']
 
-/** `module.registerHooks` of Node 22.15. */
-type RegisterHooks = (hooks: { readonly resolve: typeof resolveNow }) => void
-
 const project = process.cwd()
 const logged = new Set<string>()
-/** The pairs of importer and specifier that `required` has seen. */
-const requires = new Set<string>()
 
 /** Logs the imports of this thread from now on. */
 export function logImports(): void {
-  const { registerHooks } = Module as { readonly registerHooks?: RegisterHooks }
-  if (registerHooks === undefined) Module.register(import.meta.url)
-  else registerHooks({ resolve: resolveNow })
-  logRequires()
+  registerHooks({ resolve })
 }
 
 /** @returns a string that changes with each save, also with one that replaces the file; null if the path leads to no file */
@@ -44,23 +36,7 @@ export function versionOf(path: string): string | null {
   }
 }
 
-/** The hook for `module.register`, which Node runs in a thread of its own. */
-export const resolve: ResolveHook = async (specifier, context, next) => {
-  try {
-    const resolved = await next(specifier, context)
-    found(specifier, pathOf(context.parentURL), pathOf(resolved.url))
-    return resolved
-  } catch (error) {
-    missed(specifier, pathOf(context.parentURL), error)
-    throw error
-  }
-}
-
-function resolveNow(
-  specifier: string,
-  context: ResolveHookContext,
-  next: (specifier: string, context: ResolveHookContext) => { readonly url: string },
-): { readonly url: string } {
+const resolve: ResolveHookSync = (specifier, context, next) => {
   try {
     const resolved = next(specifier, context)
     found(specifier, pathOf(context.parentURL), pathOf(resolved.url))
@@ -68,31 +44,6 @@ function resolveNow(
   } catch (error) {
     missed(specifier, pathOf(context.parentURL), error)
     throw error
-  }
-}
-
-/** The hook of `module.register` does not see `require`. */
-function logRequires(): void {
-  const { require } = Module.prototype
-  Module.prototype.require = function (this: Module | undefined, specifier: string): unknown {
-    if (this?.filename && typeof specifier === 'string') required(specifier, this.filename)
-    return require.call(this, specifier)
-  } as typeof require
-}
-
-function required(specifier: string, importer: string): void {
-  const call = `${importer}\0${specifier}`
-  if (isBuiltin(specifier) || requires.has(call)) return
-  requires.add(call)
-  try {
-    const file = createRequire(importer).resolve(specifier)
-    found(specifier, importer, file)
-    // Nor does that hook see the imports of a required ES module. A match in a comment only adds a file to the log.
-    if (isInstalled(file) || !/\.m?js$/.test(file)) return
-    for (const [, imported] of readFileSync(file, 'utf8').matchAll(/\b(?:from|import)\s*["']([^"'\n]+)["']/g))
-      required(imported!, file)
-  } catch (error) {
-    missed(specifier, importer, error)
   }
 }
 

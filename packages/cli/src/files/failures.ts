@@ -1,6 +1,6 @@
 /** The message of an error of the file system's commands, with the way out. */
 export function explain(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!Error.isError(error)) return String(error)
   const code = 'code' in error ? String(error.code) : ''
   if ('advice' in error) return `${error.message} (${code}). ${error.advice}`
   if (code === 'ECONNREFUSED')

@@ -10,15 +10,7 @@ export async function status({ client, terminal, isJson }: Session): Promise<voi
   terminal.out(isJson ? JSON.stringify(found, null, 2) : table(found))
 }
 
-function table({
-  isWhole,
-  nodes,
-  missingNames,
-  lost,
-  endangered,
-  foreign,
-  unknownBlocks = 0,
-}: FileSystemStatus): string {
+function table({ isWhole, nodes, missingNames, lost, endangered, foreign, unknownBlocks }: FileSystemStatus): string {
   const width = Math.max(6, ...nodes.map(({ node }) => node.length))
   const rows = nodes.map(({ node, blocks, damaged, setAside, isDraining, isDrained, refusal }) => {
     const notes = [

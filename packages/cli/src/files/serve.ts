@@ -84,7 +84,6 @@ async function gatewayOptions(settings: Settings): Promise<GatewayOptions> {
     password: settings.read('FILES_PASSWORD'),
     allowedHosts: allowedHostsOf(settings),
     tls: hasTls ? { cert: await pem('FILES_TLS_CERT'), key: await pem('FILES_TLS_KEY') } : undefined,
-    isPutAlways201: settings.isYes('FILES_ALWAYS_201'),
   }
 }
 

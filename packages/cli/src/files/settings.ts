@@ -11,6 +11,5 @@ export const SETTINGS: Readonly<Record<string, string>> = {
   FILES_MIN_COPIES: 'the storage nodes that a write needs; default 2, and 1 without SEEDS or a database',
   FILES_NAME_COPIES: 'the replicas of the names and of the small files; default 3',
   FILES_DATABASE_URL: 'keeps the names and the member list in PostgreSQL',
-  FILES_ALWAYS_201: 'yes: a PUT that replaces a file gets 201 instead of 200',
   FILES_GATEWAY: 'only for the other commands: the URL of the gateway',
 }

@@ -229,7 +229,7 @@ class Explorer {
       return { seed, violation, details: report.details, repro: relative(this.#project.folder, repro) }
     } catch (error) {
       this.#progress.clear()
-      this.#printer.err(`seed ${seed} could not be shrunk: ${error instanceof Error ? error.message : error}\n`)
+      this.#printer.err(`seed ${seed} could not be shrunk: ${Error.isError(error) ? error.message : error}\n`)
       return unknown
     }
   }
@@ -327,7 +327,7 @@ const LONG_TURN_MS = 500
 
 /** The outcome of a seed whose run ended its process, or gave no result. */
 function lost(seed: number | string, error: unknown): Outcome {
-  const message = error instanceof Error ? error.message : String(error)
+  const message = Error.isError(error) ? error.message : String(error)
   const name = error instanceof WorkerLostError ? PROCESS_LOST : 'no-result'
   const violations = [{ kind: 'crash', name, message, atMs: 0 } as const]
   return { seed: String(seed), events: 0, simulatedMs: 0, violations, coverage: NO_COVERAGE }

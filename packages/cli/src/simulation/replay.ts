@@ -80,7 +80,7 @@ function writePage(path: string, html: string): void {
   try {
     writeFile(path, html)
   } catch (error) {
-    throw new UsageError(`${path} cannot be written: ${error instanceof Error ? error.message : String(error)}`)
+    throw new UsageError(`${path} cannot be written: ${Error.isError(error) ? error.message : String(error)}`)
   }
 }
 
@@ -90,7 +90,7 @@ function readRepro(path: string): Repro {
   } catch (error) {
     if (error instanceof TextFileError) throw new UsageError(error.message)
     if (error instanceof ReproFormatError) throw new UsageError(`${path}: ${error.message}`)
-    throw new UsageError(`${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+    throw new UsageError(`${path} cannot be read: ${Error.isError(error) ? error.message : String(error)}`)
   }
 }
 

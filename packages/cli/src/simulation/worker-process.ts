@@ -66,7 +66,7 @@ export class Worker {
    */
   async ready(): Promise<Traits> {
     const report = await this.#within(START_MS, this.#next()).catch((error: unknown) => {
-      throw new UsageError(error instanceof Error ? error.message : String(error))
+      throw new UsageError(Error.isError(error) ? error.message : String(error))
     })
     if (report.report !== 'ready') throw new UsageError(`the worker process sent ${report.report} before it was ready`)
     return report.traits
@@ -127,7 +127,7 @@ export class Worker {
     return new Promise((resolve, reject) => {
       this.#settle = (report) => {
         this.#settle = null
-        if (report instanceof Error) reject(report)
+        if (Error.isError(report)) reject(report)
         else if (report.report === 'failed') reject(new Error(report.message))
         else resolve(report)
       }

@@ -57,7 +57,7 @@ export async function work(
     }
     stop = new AbortController()
     perform(known, task, stop.signal).then(send, (error: unknown) => {
-      const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
+      const message = Error.isError(error) ? (error.stack ?? error.message) : String(error)
       send({ report: 'failed', message })
     })
   })
@@ -79,7 +79,7 @@ function reportWork(): void {
 
 /** The message of an error, and the first line of its stack outside Troupe. */
 function whyAndWhere(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!Error.isError(error)) return String(error)
   const site = error.stack?.split('\n').find((line) => /^ +at /.test(line) && !/[/\\]packages[/\\]|node:/.test(line))
   return `${error.name}: ${error.message}${site === undefined ? '' : `\n${site}`}`
 }

@@ -7,7 +7,7 @@ export interface Label {
   /** The creation time of the names that refer to these blocks; null until the node has learnt it. */
   readonly namesCreatedMs: number | null
   readonly isDraining: boolean
-  /** The serial of the collector's latest mark in the names. Absent before the first one, and in 0.4.0, which ignores it. */
+  /** The serial of the collector's latest mark in the names. Absent before the first one. */
   readonly markSerial?: number
   /** The last slot of time whose shelf the background scrub has read. Absent like `markSerial`. */
   readonly scrubbedSlot?: number

@@ -8,8 +8,6 @@ import { judgeConditions, preconditionFailed } from './preconditions.ts'
 /** One request, and what it needs. */
 export interface Exchange {
   readonly files: FileSystem
-  /** See `GatewayOptions`. */
-  readonly isPutAlways201: boolean
   /** Name of a file, or of a folder with a slash at its end. */
   readonly name: string
   readonly query: URLSearchParams

@@ -56,7 +56,7 @@ export async function answerPut(exchange: Exchange): Promise<void> {
   let isNew = true
   // The last call sees the version that the write replaces.
   const only = (now: Manifest | undefined): boolean => {
-    isNew = now === undefined || exchange.isPutAlways201
+    isNew = now === undefined
     return isMet?.(now) ?? true
   }
   const checkLocks = (): Promise<void> => checkIfAndLocks(exchange, () => touchedByWrite(exchange))

@@ -18,7 +18,7 @@ export interface EntryJson {
   readonly name: string
   readonly path: string
   readonly kind: 'file' | 'folder'
-  /** The time of a folder. Clients of 0.3.0 expect `modified` only for files. */
+  /** The time of a folder. Only a file has `modified`. */
   readonly folderModified?: string
   /** The rest of files only. */
   readonly modified?: string

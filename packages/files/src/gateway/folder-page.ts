@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { formatBytes, visible } from '../model/format.ts'
 import { pathOfName } from '../names/file-name.ts'
@@ -171,11 +171,11 @@ function assets(): Promise<Assets> {
   // Browsers turn every line end into LF before they compute the hash.
   const read = async (name: string): Promise<string> =>
     (await readFile(new URL(`./page/${name}`, import.meta.url), 'utf8')).replace(/\r\n?/g, '\n')
-  const hash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`
+  const sourceOf = (text: string): string => `'sha256-${hash('sha256', text, 'base64')}'`
   loaded ??= Promise.all([read('folder.js'), read('folder.css')]).then(([script, style]) => ({
     script,
     style,
-    policy: `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
+    policy: `default-src 'none'; script-src ${sourceOf(script)}; style-src ${sourceOf(style)}; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
   }))
   return loaded
 }

@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, isIPv4, type Socket } from 'node:net'
@@ -40,8 +40,6 @@ export interface GatewayOptions {
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined
   /** A request whose body makes no progress for this long gets 408. Default five minutes. */
   readonly stallMs?: number | undefined
-  /** Whether a PUT that replaces a file is answered with 201 as in earlier releases, instead of 200. Default false. */
-  readonly isPutAlways201?: boolean | undefined
 }
 
 /** Room for the longest name, percent-encoded, in the target and in the headers Destination and If. */
@@ -52,7 +50,7 @@ const PAUSE_MS = 2_000
 
 /** @throws without a required password, and what `listen` says: EADDRINUSE, EACCES, ... */
 export async function startGateway(files: FileSystem, options: GatewayOptions): Promise<Gateway> {
-  const { port, host = '127.0.0.1', password, tls, stallMs = 300_000, isPutAlways201 = false } = options
+  const { port, host = '127.0.0.1', password, tls, stallMs = 300_000 } = options
   if (password === '') throw new Error('the password of the gateway is empty: set FILES_PASSWORD to a long random text')
   if (password === undefined && !isLoopback(host))
     throw new Error(`a gateway on "${host}" requires a password: set FILES_PASSWORD, or set FILES_HOST to 127.0.0.1`)
@@ -69,7 +67,7 @@ export async function startGateway(files: FileSystem, options: GatewayOptions): 
     if (hasBody(request)) response.setTimeout(stallMs, () => endIfStalled(request, response, stallMs))
     if (digest === undefined && isForeign(request, ownNames)) refuseHost(request, response)
     else if (digest === undefined || timingSafeEqual(digest, digestOf(passwordOf(request))))
-      void answer({ files, isPutAlways201, request, response }, failedUploads)
+      void answer({ files, request, response }, failedUploads)
     else askForPassword(request, response)
   }
   const limits = { maxHeaderSize: MAX_HEADER_BYTES }
@@ -129,7 +127,7 @@ function refuseHost(request: IncomingMessage, response: ServerResponse): void {
  */
 function digestOf(password: string): Uint8Array {
   const significant = password.trim() || password
-  return createHash('sha256').update(significant).digest()
+  return hash('sha256', significant, 'buffer')
 }
 
 /** Empty if the request has none. @see RFC 7617 */
@@ -260,7 +258,7 @@ function takesXml({ method = '', headers: { accept = '' } }: IncomingMessage): b
 }
 
 function internal(thrown: unknown): FileSystemError {
-  const message = thrown instanceof Error ? thrown.message : String(thrown)
+  const message = Error.isError(thrown) ? thrown.message : String(thrown)
   return new FileSystemError('INTERNAL', message, 'This is a bug: please report it with the message.', {
     cause: thrown,
   })

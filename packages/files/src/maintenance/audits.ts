@@ -24,8 +24,8 @@ export interface Audit {
   readonly endangered: AffectedFiles
   /** The nodes whose blocks were stored under other names, as after the loss of the names. */
   readonly foreign: readonly string[]
-  /** The number of blocks that the names do not know, as after a restore of older ones. They are kept for a week. Absent in 0.3.0. */
-  readonly unknownBlocks?: number
+  /** The number of blocks that the names do not know, as after a restore of older ones. They are kept for a week. */
+  readonly unknownBlocks: number
 }
 
 export interface AuditOptions {

@@ -71,9 +71,7 @@ export class HealingQueue {
   }
 
   postpone(id: BlockId, wait: Wait): void {
-    const ids = this.#waiting.get(wait) ?? new PackedSet()
-    this.#waiting.set(wait, ids)
-    ids.add(id)
+    this.#waiting.getOrInsertComputed(wait, () => new PackedSet()).add(id)
   }
 
   /** Makes the blocks due that wait for an event. */

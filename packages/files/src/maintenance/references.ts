@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { ActorSystem } from '@troupe/core'
 import type { KeyChange, Keyspace } from '@troupe/data'
 import { paced } from '../model/background.ts'
@@ -13,7 +13,7 @@ const LAG_MS = 30_000
 /**
  * An index of the blocks that the names refer to. It reads all names once, and then follows their changes.
  *
- * Counts in the names themselves would cost each upload a row for each block, and gateways of 0.3.0 would not maintain them.
+ * Counts in the names themselves would cost each upload a row for each block.
  */
 export class References {
   /** The index has missed changes or was closed, so it must be replaced. */
@@ -121,7 +121,7 @@ export class References {
   #set(key: string, row: NameRow | undefined): void {
     const file = row !== undefined && 'blocks' in row ? row : null
     const ids = file === null ? [] : unpackIds(file.blocks)
-    this.#ofRows.set(createHash('sha256').update(key, 'utf16le').digest('hex'), ids)
+    this.#ofRows.set(hash('sha256', Buffer.from(key, 'utf16le')), ids)
     if (file?.isIndexed === true) for (const id of ids) this.#lists.set(id, this.#lists.get(id) ?? 'unread')
   }
 }

@@ -7,7 +7,7 @@
  * - A week that ends while no collector runs for over a day is extended until a day after that pause. Nobody could correct a restore
  *   meanwhile, and the labels may have missed one.
  *
- * A collector of 0.4.0 keeps no mark, so its time counts as a pause.
+ * Names without a mark, as from a backup of 0.4.0, count as paused.
  */
 import type { ActorSystem } from '@troupe/core'
 import type { Keyspace } from '@troupe/data'
@@ -56,9 +56,8 @@ export class Retention {
 
     await writeEvenIfFull(this.#names, [{ key: RETENTION, value: mark, revision: stored?.revision ?? 0 }])
     this.#hasMarked = true
-    // One label is enough, so a full disk may miss it. A node of 0.4.0 reports no serial, and takes none.
-    const witnesses = reports.filter(({ markSerial }) => markSerial !== undefined)
-    await Promise.allSettled(witnesses.map(({ node }) => stores.ref(node).ask('marked', serial)))
+    // One label is enough, so a full disk may miss it.
+    await Promise.allSettled(reports.map(({ node }) => stores.ref(node).ask('marked', serial)))
     return expiryOf(mark, nowMs)
   }
 

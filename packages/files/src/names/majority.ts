@@ -62,5 +62,8 @@ class QuorumWatch {
 function tooFew(holders: readonly { readonly name: string | null }[]): FileSystemError {
   const offline = holders.filter(({ name }) => name === null).length
   const message = `the names have no quorum, with ${offline} of their replicas offline`
-  return new FileSystemError('UNAVAILABLE', message, 'Start all storage nodes with their data folders.')
+  const advice =
+    'Start all storage nodes with their data folders, above all the one that stopped last. ' +
+    'If its folder is lost, see "Recovery from folders" in docs/operate/restore.md.'
+  return new FileSystemError('UNAVAILABLE', message, advice)
 }

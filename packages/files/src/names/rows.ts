@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
 import { consensus, type Keyspace, keyspace, type Partition, RevisionConflictError } from '@troupe/data'
 import type { Manifest } from '../model/manifest.ts'
@@ -33,7 +33,7 @@ const ids = extension('files-ids', () => ({ count: 0 }))
 /** Each run of a node has a uid of its own. The hash gives all ids one length and one alphabet. */
 export function newId(system: ActorSystem): string {
   const unique = `${system.uid} ${++system.extension(ids).count}`
-  return createHash('sha256').update(unique).digest('base64url').slice(0, 16)
+  return hash('sha256', unique, 'base64url').slice(0, 16)
 }
 
 /** Says that a folder takes no entries: it is gone, or about to go because it is empty. */

@@ -1,8 +1,4 @@
-/*
- * The names in the folders of earlier releases. In format 2, each storage node has a file in `names/` for each name, called by its
- * hash. In formats 3 and 4, they are the keyspace "names" in `keyspace/`. The blocks have always had their current place.
- */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -125,22 +121,21 @@ async function copyRows(recovery: Recovery, keyspace: Keyspace<NameRow>): Promis
 /** Decodes the values of an export that the rows of names can have. */
 function revive(_key: string, value: unknown): unknown {
   const { $bytes, $number, $undefined } = Object(value)
-  if ($bytes !== undefined) return new Uint8Array(Buffer.from($bytes, 'base64'))
+  if ($bytes !== undefined) return Uint8Array.fromBase64($bytes)
   if ($number !== undefined) return Number($number)
   return $undefined === true ? undefined : value
 }
 
 /** Copies the names of format 2. */
 async function adoptFiles(folders: readonly string[], { files, observer }: Cluster): Promise<void> {
-  const holders = new Map<string, readonly string[]>()
+  const holders = new Map<string, string[]>()
   for (const folder of folders)
-    for (const file of await readdir(folder))
-      if (file.endsWith('.json')) holders.set(file, [...(holders.get(file) ?? []), folder])
+    for (const file of await readdir(folder)) if (file.endsWith('.json')) holders.getOrInsert(file, []).push(folder)
   const adopt = async (file: string): Promise<void> => {
     const { key, entry } = await latest(file, holders.get(file)!, observer.log)
     if (entry.value === null) return
     const { blocks, ...manifest } = entry.value
-    await files.adopt(key, { ...manifest, blocks: new Uint8Array(Buffer.from(blocks, 'hex')) })
+    await files.adopt(key, { ...manifest, blocks: Uint8Array.fromHex(blocks) })
   }
   const limit = new Limit(AT_ONCE)
   await Promise.all([...holders.keys()].map((file) => limit.run(() => adopt(file))))
@@ -152,8 +147,8 @@ async function latest(file: string, folders: readonly string[], log: Logger): Pr
   const found: Saved[] = []
   for (const folder of folders) {
     const path = join(folder, file)
-    const [json = '', hash] = (await readFile(path, 'utf8')).split('\n')
-    if (hash === createHash('sha256').update(json).digest('hex')) found.push(JSON.parse(json))
+    const [json = '', sha256] = (await readFile(path, 'utf8')).split('\n')
+    if (sha256 === hash('sha256', json)) found.push(JSON.parse(json))
     else log.warn(`${path} is corrupt; the name is taken from the other nodes`)
   }
   const [last] = found.sort((a, b) => b.entry.counter - a.entry.counter || (a.entry.writer < b.entry.writer ? 1 : -1))
