@@ -44,7 +44,7 @@ replicationContract(test, 'primary-backup replication', () => new PrimaryBackup(
 replicationContract(test, 'synchronous replication', () => new Synchronous(), { replicas: 3, survives: 2 })
 
 test('a policy over keys evicts what the built-in policy with the same rule does', (t) => {
-  const [own, builtIn] = [lru, 'lru'].map((policy) => {
+  const [own, builtIn] = [lru(), evictionPolicies.lru()].map((policy) => {
     const evicted = []
     const store = new MemoryStore({ policy, maxEntries: 5, onRemoved: ({ key }) => evicted.push(key) })
     for (let i = 0; i < 500; i++) if (!store.get(`${(i * i) % 17}`, i)) store.set(`${(i * i) % 17}`, 1, i + 9, i)
@@ -58,7 +58,7 @@ test('a policy over keys evicts what the built-in policy with the same rule does
 test('a store rejects a victim that it does not hold, and keeps its entries', (t) => {
   const forgetful = () => ({ ...lru(), removed() {} })
   const wrongSlot = () => Object.assign(evictionPolicies.lru(), { evict: () => 1_000 })
-  for (const policy of [forgetful, wrongSlot]) {
+  for (const policy of [forgetful(), wrongSlot()]) {
     const store = new MemoryStore({ policy, maxEntries: 2 })
     const fill = () => {
       for (const key of 'abcd') store.set(key, key, NEVER, 0)
@@ -66,7 +66,7 @@ test('a store rejects a victim that it does not hold, and keeps its entries', (t
     t.throws(fill, { code: 'INVALID_OPTION', message: /evicts only entries of the store; check that "(own )?lru"/ })
     t.deepEqual([store.size(), store.get('b', 0)], [2, 'b'])
   }
-  t.throws(() => new MemoryStore({ policy: () => ({ name: 'half', added() {} }) }), { code: 'INVALID_OPTION' })
+  t.throws(() => new MemoryStore({ policy: { name: 'half', added() {} } }), { code: 'INVALID_OPTION' })
 })
 
 /** Runs a suite. @returns the titles of the tests that fail */

@@ -1,4 +1,4 @@
-import { actor, createSystem, type Deferred, oneForOne, protocol, type Ref } from '@troupe/core'
+import { actor, alwaysRestart, createSystem, type Deferred, oneForOne, protocol, type Ref } from '@troupe/core'
 import { manualRuntime, patient } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
@@ -701,7 +701,7 @@ test('the other targets share the requests evenly while the service of one waits
   const system = await createSystem({ name: 'a', runtime, log: false })
   const Parser = protocol<{ parse: (text: string) => number }>('parser')
   const parser = (number: number) => actor(Parser, () => ({ parse: (text) => number + JSON.parse(text) }))
-  const targets = [0, 1, 2, 3].map((number) => system.spawn(node(parser(number))))
+  const targets = [0, 1, 2, 3].map((number) => system.spawn(node(parser(number), { supervise: alwaysRestart })))
   const front = system.spawn(balancer({ strategy: new RoundRobin(), targets }))
   await t.throwsAsync(within(runtime, front.ask('parse', '{')))
 

@@ -38,7 +38,6 @@ import {
 } from './index.ts'
 import { ServiceMeter } from './node.ts'
 import { ErrorLoad, RecentErrors } from './recent-errors.ts'
-import { withRandom } from './strategy.ts'
 
 interface Desk {
   /** Answers the number of the desk. */
@@ -95,7 +94,7 @@ test('balanced learns from reports of nodes, and accepts their rejections, as a 
     }))
     return system.spawn(node(slow))
   })
-  const ref = balanced<Desk>(nodes, () => new LeastLoaded(), owner)
+  const ref = balanced<Desk>(nodes, new LeastLoaded(), owner)
   await within(runtime, ref.ask('work', 'makes it ask who reports'))
   const others = Array.from({ length: 10 }, () => nodes[0]!.ask('work', 'of others'))
   await runtime.settle()
@@ -248,10 +247,7 @@ test('a target that was too busy to report its load when it joined is asked agai
 
 test('a target that answers every message with a list is not taken for a node', async (t) => {
   for (const rows of [[], ['row'], ['row', 1], ['row', 1, null], [3, 5]]) {
-    for (const strategy of [
-      (random: Random) => withRandom(new LeastLoaded(), random),
-      (random: Random) => withRandom(new Prequal(), random),
-    ]) {
+    for (const strategy of [new LeastLoaded(), new Prequal()]) {
       const { runtime, system } = await loadStage(0)
       let asked = 0
       const table = actor<Record<never, never>>({ id: 'table' }, (ctx) => ({
@@ -273,7 +269,7 @@ test('the third node takes a request whatever its load, after two have rejected 
     (strategy) => system.spawn(group<LoadDesk>(nodes, { strategy })),
   ]
   for (const start of fronts) {
-    const strategy = new Hopeful(new SeededRandom(1))
+    const strategy = new Hopeful()
     const front = start(strategy)
     await finish([front.ask('work', 'makes it ask who reports')])
     const others = nodes.map((node) => node.ask('work', 'of others'))
@@ -299,7 +295,7 @@ test('a request that a node rejects while the group stops fails as not handled',
       return turnDown.at(-1) as never
     },
   }))
-  const strategy = new Hopeful(new SeededRandom(1))
+  const strategy = new Hopeful()
   const front = system.spawn(group<LoadDesk>([system.spawn(busy) as unknown as Ref<LoadDesk>], { strategy }))
   await within(
     runtime,
@@ -407,7 +403,7 @@ const strategies: Record<string, (random: Random) => BalancingStrategy> = {
   zones: () => new Zones({ zones: ['here'], within: new LeastConnections() }),
 }
 type Front = Pick<Ref<Work>, 'ask'>
-type Strategy = (random: Random) => BalancingStrategy
+type Strategy = BalancingStrategy
 const fronts: Record<string, (system: ActorSystem, targets: readonly Ref<Work>[], strategy: Strategy) => Front> = {
   balancer: (system, targets, strategy) => system.spawn(balancer<Work>({ strategy, targets })),
   group: (system, targets, strategy) => system.spawn(group<Work>(targets, { strategy })),
@@ -421,7 +417,7 @@ for (const [name, strategy] of Object.entries(strategies)) {
       for (const isNode of isSlow ? [true, false] : [kind === 'balancer']) {
         const { runtime, system, targets, states, load } = await errorStage(isNode)
         states[0]!.isIll = true
-        const front = start(system, targets, strategy)
+        const front = start(system, targets, strategy())
 
         // Its share is 64 of 320.
         const failed = await load(front, 320)

@@ -39,7 +39,9 @@ const STRATEGIES = {
 for (const [name, strategy] of Object.entries(STRATEGIES)) {
   test(`a balancer with ${name} passes an ask to the target that has its handler, and charges no target`, async (t) => {
     const { runtime, system, targets, askAll } = await start()
-    const front = system.spawn(balancer({ strategy, targets, idempotent: name === 'HashBalancing' ? 'all' : [] }))
+    const front = system.spawn(
+      balancer({ strategy: strategy(), targets, idempotent: name === 'HashBalancing' ? 'all' : [] }),
+    )
     t.deepEqual(await askAll(front, 'quote', 60), [2])
     t.like(await within(runtime, front.ask('$report')), { ejections: 0 })
     t.deepEqual(await askAll(front, 'price', 60), [0, 1, 2])
@@ -48,7 +50,7 @@ for (const [name, strategy] of Object.entries(STRATEGIES)) {
   if (name === 'HashBalancing') continue
   test(`balanced with ${name} passes an ask to the target that has its handler`, async (t) => {
     const { runtime, targets, askAll } = await start()
-    t.deepEqual(await askAll(balanced(targets, strategy, runtime), 'quote', 60), [2])
+    t.deepEqual(await askAll(balanced(targets, strategy(), runtime), 'quote', 60), [2])
   })
 }
 

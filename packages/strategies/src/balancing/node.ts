@@ -293,9 +293,9 @@ class Node {
 
   #lastAnswers(): void | Promise<void> {
     if (this.#inFlight === 0) return
-    return new Promise((resolve) => {
-      this.#whenIdle = resolve
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#whenIdle = resolve
+    return promise
   }
 
   #next(): void {

@@ -37,7 +37,13 @@ export function siteOf(system: ActorSystem, settings: Settings): Pick<Report, 'z
   return zone === null ? { load } : { zone, load }
 }
 
-export function candidateOf({ id, address, isDurable, zone, load }: ReplicaId & Partial<Pick<Report, 'load'>>): Candidate {
+export function candidateOf({
+  id,
+  address,
+  isDurable,
+  zone,
+  load,
+}: ReplicaId & Partial<Pick<Report, 'load'>>): Candidate {
   return { id, isDurable, zone: zone ?? null, machine: machineOf(address), load: load ?? null }
 }
 

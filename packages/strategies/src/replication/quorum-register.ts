@@ -151,8 +151,7 @@ export class QuorumRegister<V = unknown> {
   /** Whether a replica has restarted empty, and has not received the key since. */
   #mayHaveForgotten({ replica, incarnation, entry = UNWRITTEN }: ReplicaAnswer): boolean {
     if (incarnation === undefined) return false
-    if (!this.#incarnations.has(replica)) this.#incarnations.set(replica, incarnation)
-    return this.#incarnations.get(replica) !== incarnation && compareStamps(entry, UNWRITTEN) === 0
+    return this.#incarnations.getOrInsert(replica, incarnation) !== incarnation && compareStamps(entry, UNWRITTEN) === 0
   }
 }
 

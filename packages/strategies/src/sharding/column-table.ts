@@ -186,9 +186,7 @@ export class ColumnSharding {
     const byGroup = new Map<string, string[]>()
     for (const column of columns) {
       const group = this.groupOf(column)
-      const wanted = byGroup.get(group)
-      if (wanted === undefined) byGroup.set(group, [column])
-      else wanted.push(column)
+      byGroup.getOrInsert(group, []).push(column)
     }
     return byGroup
   }

@@ -67,7 +67,7 @@ async function brokenLaws(seed, isThreaded, isRough) {
   const actorsBefore = system.stats().actors
   const pools = []
   const setUp = (ctx) => {
-    for (const i of [0, 1]) pools[i] = ctx.spawn(poolOf({ strategy: STRATEGIES[seed % STRATEGIES.length] }))
+    for (const i of [0, 1]) pools[i] = ctx.spawn(poolOf({ strategy: STRATEGIES[seed % STRATEGIES.length]() }))
     return {}
   }
   const app = system.spawn(actor('app', setUp), { stopTimeoutMs: oneOf(100, 5_000) })

@@ -140,6 +140,7 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
     workers[0]!.running.get('job')!.resolve('done')
     const abandoned = failure(router.ask('run', 'abandoned'))
     const broken = await within(runtime, failure(router.ask('fail')))
+    router.tell('end')
 
     t.is(await within(runtime, answer), 'done')
     t.deepEqual([late.outcome, late.reason], ['unknown', 'timeout'])

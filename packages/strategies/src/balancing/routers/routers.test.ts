@@ -244,7 +244,8 @@ test('a router answers other nodes, and survives a message that it cannot route'
   const broken = await within(runtime, failure(found.ask('fail')))
   t.deepEqual([broken.outcome, broken.reason], ['failed', 'handler'])
 
-  const remote = there.spawn(group([workersHere[0]!.ref], { strategy: new RoundRobin() }))
+  const far = there.findAll(Work).find(({ id }) => id === workersHere[0]!.ref.id)!
+  const remote = there.spawn(group([far], { strategy: new RoundRobin() }))
   remote.tell('note', (() => 'no form in CBOR') as never)
   t.like(await within(runtime, failure(remote.ask('note', (() => '') as never))), { outcome: 'not-sent' })
 })
@@ -295,22 +296,33 @@ routerContract(test, 'pool', ({ system, definition }, size, options) =>
 
 const stopAtOnce = oneForOne({ maxRestarts: 0 })
 
-test('a routee that fails is restarted by default, and then handles its queue', async (t) => {
-  const { runtime, system, definition, workers, deadLetters } = await routerStage()
-  const router = system.spawn(pool(definition, { size: 2, strategy: new RoundRobin() }))
-  const asked = failure(router.ask('fail'))
-  for (const text of ['a', 'b', 'c', 'd']) router.tell('note', text)
+for (const [title, supervise, notesByLife] of [
+  [
+    'resumes by default',
+    undefined,
+    [
+      ['b', 'd'],
+      ['a', 'c'],
+    ],
+  ],
+  // The third life is the first routee, restarted.
+  ['is restarted by its supervision', oneForOne(), [[], ['a', 'c'], ['b', 'd']]],
+])
+  test(`a routee that fails ${title}, and then handles its queue`, async (t) => {
+    const { runtime, system, definition, workers, deadLetters } = await routerStage()
+    const router = system.spawn(pool(definition, { size: 2, strategy: new RoundRobin(), supervise }))
+    const asked = failure(router.ask('fail'))
+    for (const text of ['a', 'b', 'c', 'd']) router.tell('note', text)
 
-  await runtime.advance(1_000)
+    await runtime.advance(1_000)
 
-  t.is((await asked).outcome, 'failed')
-  t.deepEqual(
-    workers.map(({ notes }) => notes),
-    [[], ['a', 'c'], ['b', 'd']],
-    'the third life is the first routee, restarted',
-  )
-  t.deepEqual(deadLetters, [])
-})
+    t.is((await asked).outcome, 'failed')
+    t.deepEqual(
+      workers.map(({ notes }) => notes),
+      notesByLife,
+    )
+    t.deepEqual(deadLetters, [])
+  })
 
 test('a routee that ends is replaced by one with the same keys, and its queue becomes dead letters', async (t) => {
   const { runtime, system, definition, workers, deadLetters } = await routerStage()

@@ -12,12 +12,7 @@ export class PerTarget<State> {
   }
 
   of({ id }: Target): State {
-    let state = this.#byId.get(id)
-    if (state === undefined) {
-      state = this.#make()
-      this.#byId.set(id, state)
-    }
-    return state
+    return this.#byId.getOrInsertComputed(id, this.#make)
   }
 
   /**

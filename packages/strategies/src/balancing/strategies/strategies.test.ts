@@ -30,17 +30,17 @@ import { tableOf } from './maglev.ts'
 import { zoneShares } from './zones.ts'
 
 balancingContract(test, 'round robin', () => new RoundRobin())
-balancingContract(test, 'round robin from anywhere', () => new RoundRobin(seeded()))
+balancingContract(test, 'round robin from anywhere', () => new RoundRobin({ randomStart: true }))
 balancingContract(test, 'weighted', () => new Weighted())
-balancingContract(test, 'weighted from anywhere', () => new Weighted(seeded()))
+balancingContract(test, 'weighted from anywhere', () => new Weighted({ randomStart: true }))
 balancingContract(test, 'random', () => new RandomChoice())
 balancingContract(test, 'weighted random', () => new RandomChoice({ weighted: true }))
 balancingContract(test, 'least connections', () => new LeastConnections())
-balancingContract(test, 'two choices', () => new TwoChoices(seeded()))
-balancingContract(test, 'least request', () => new LeastRequest(seeded()))
-balancingContract(test, 'peak ewma', () => new PeakEwma(seeded()))
-balancingContract(test, 'prequal', () => new Prequal(seeded()))
-balancingContract(test, 'least loaded', () => new LeastLoaded(seeded()))
+balancingContract(test, 'two choices', () => new TwoChoices())
+balancingContract(test, 'least request', () => new LeastRequest())
+balancingContract(test, 'peak ewma', () => new PeakEwma())
+balancingContract(test, 'prequal', () => new Prequal())
+balancingContract(test, 'least loaded', () => new LeastLoaded())
 
 test('round robin: no target is ever two requests ahead of another', async (t) => {
   await fc.assert(
@@ -211,12 +211,11 @@ test('Zones gives each zone its own copy of a strategy, and shares one that cann
     zones.members(targets)
     return Array.from({ length: 40 }, (_, i) => zones.pick(targets.slice(1, 2).concat(targets.slice(3)), `${i}`, 0).id)
   }
-  for (const Strategy of [RoundRobin, LeastConnections, RingHash, Maglev, JumpHash])
-    t.deepEqual(
-      picksOf(new Strategy()),
-      picksOf(() => new Strategy()),
-      Strategy.name,
-    )
+  for (const Strategy of [RoundRobin, LeastConnections, RingHash, Maglev, JumpHash]) {
+    const copying = Object.assign(new Strategy(), { forZone: () => new Strategy() })
+    t.deepEqual(picksOf(new Strategy()), picksOf(copying), Strategy.name)
+  }
+  t.throws(() => picksOf(() => new RoundRobin()), { code: 'INVALID_OPTION', message: /such as new RoundRobin/ })
   class Last extends RoundRobin {
     pick(some) {
       return some.at(-1)
@@ -264,7 +263,7 @@ test('peak ewma: one slow answer diverts traffic at once, and it comes back slow
 })
 
 test('peak ewma: targets that come and go are forgotten', (t) => {
-  const strategy = new PeakEwma(seeded())
+  const strategy = new PeakEwma()
   const [first, ...others] = equal(100)
   for (const target of [first!, ...others]) strategy.ended(target, 0, 50, false)
   t.is(strategy.cost(first!, 0), 50)
@@ -394,8 +393,8 @@ test('least loaded: judges targets without reports by its own requests and their
 })
 
 for (const [name, make] of [
-  ['least loaded', () => new LeastLoaded(seeded())],
-  ['prequal', () => new Prequal(seeded())],
+  ['least loaded', () => new LeastLoaded()],
+  ['prequal', () => new Prequal()],
 ] as const) {
   test(`${name}: requests of one caller spread over targets that all take less than 1 ms`, (t) => {
     const strategy: BalancingStrategy = make()

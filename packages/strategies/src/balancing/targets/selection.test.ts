@@ -22,10 +22,10 @@ async function restarted(options) {
 }
 
 for (const [name, strategy] of Object.entries({
-  LeastConnections: () => new LeastConnections(),
-  LeastLoaded: () => new LeastLoaded(),
-  RoundRobin: () => new RoundRobin(),
-  HashBalancing: () => new HashBalancing(),
+  LeastConnections: new LeastConnections(),
+  LeastLoaded: new LeastLoaded(),
+  RoundRobin: new RoundRobin(),
+  HashBalancing: new HashBalancing(),
 }))
   test(`slow start builds no queue at the last old node, with ${name}`, async (t) => {
     const { runtime, front } = await restarted({ strategy })
@@ -68,7 +68,7 @@ test('routing by key warns once for each message whose payload has no key', asyn
   const system = await createSystem({ name: 'a', runtime, log: (_level, _path, line) => lines.push(line) })
   const echo = actor('echo', () => ({ unhandled: () => 1 }))
   const targets = [system.spawn(echo), system.spawn(echo)]
-  const strategy = () => new HashBalancing()
+  const strategy = new HashBalancing()
   const warningsOf = async (front) => {
     const messages = Object.entries({ number: 7, id: { id: 7 }, text: 'k', keyed: { key: 7 }, bare: undefined })
     for (const [name, payload] of [...messages, ...messages]) await within(runtime, front.ask(name, payload))

@@ -326,9 +326,9 @@ export class TargetSet implements Choices<Member> {
   /** Called when the owner stops. @returns when all asks are answered */
   idle(): void | Promise<void> {
     if (this.#inFlight === 0) return
-    return new Promise((resolve) => {
-      this.#whenIdle = resolve
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#whenIdle = resolve
+    return promise
   }
 
   /** Whether its availability depends on the number of its requests. */

@@ -504,35 +504,57 @@ test('a delete reaches the owner that has kept a refused row (C2)', async (t) =>
 })
 
 for (const names of [OWNERS, ['red', 'blue']])
-  test.serial(
-    `an acknowledged delete outlasts the losing side of a partition, with ${names.length} owners (C2)`,
-    async (t) => {
-      const world = new World({ seed: 1 })
-      const readers = {}
-      let version = 1
-      for (const name of OWNERS)
-        world.add(name, async (node) => {
-          const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 3 }, log: false })
-          system.register(protocol(name), system.spawn(cache(new MemoryStore(), { load: () => version })))
-          const caches = () => Object.fromEntries(names.map((each) => [each, system.findAll(protocol(each))[0]]))
-          readers[name] = system.spawn(distributedCache({ caches }))
-        })
-      await world.start()
-      await world.advance(5_000)
-      for (const name of OWNERS) await world.during(readers[name].ask('getMany', KEYS))
-      for (const other of ['red', 'green']) {
-        world.network.cut('blue', other)
-        world.network.cut(other, 'blue')
-      }
-      version = 2
-      const deleted = []
-      for (const key of KEYS)
-        void Promise.allSettled([readers.blue.ask('delete', key, { timeoutMs: 40_000 }).then(() => deleted.push(key))])
-      await world.during(readers.red.ask('invalidate', ['others']))
-      await world.advance(40_000)
-      t.deepEqual(new Set(await world.during(readers.red.ask('getMany', deleted))), new Set([2]))
-    },
-  )
+  for (const fate of ['exits', 'rejoins'])
+    test.serial(
+      `an acknowledged delete outlasts the losing side of a partition, which ${fate}, with ${names.length} owners (C2)`,
+      async (t) => {
+        const world = new World({ seed: 1 })
+        const readers = {}
+        let version = 1
+        for (const name of OWNERS)
+          world.add(name, async (node) => {
+            const system = await node.createSystem({
+              seeds: node.others,
+              membership: { minMembers: 3 },
+              exitWhenDown: fate === 'exits',
+              log: false,
+            })
+            system.register(protocol(name), system.spawn(cache(new MemoryStore(), { load: () => version })))
+            const caches = () => Object.fromEntries(names.map((each) => [each, system.findAll(protocol(each))[0]]))
+            readers[name] = system.spawn(distributedCache({ caches }))
+          })
+        await world.start()
+        await world.advance(5_000)
+        for (const name of OWNERS) await world.during(readers[name].ask('getMany', KEYS))
+        for (const other of ['red', 'green']) {
+          world.network.cut('blue', other)
+          world.network.cut(other, 'blue')
+        }
+        version = 2
+        const deleted = []
+        for (const key of KEYS)
+          void Promise.allSettled([
+            readers.blue.ask('delete', key, { timeoutMs: 40_000 }).then(() => deleted.push(key)),
+          ])
+        await world.during(readers.red.ask('invalidate', ['others']))
+        await world.advance(40_000)
+        if (fate === 'rejoins') {
+          await world.during(readers.red.ask('getMany', KEYS))
+          version = 3
+          await world.during(Promise.all(KEYS.map((key) => readers.blue.ask('delete', key))))
+          for (const other of ['red', 'green']) {
+            world.network.restore('blue', other)
+            world.network.restore(other, 'blue')
+          }
+          await world.until('the connection', () => world.nodes.get('red').system.findAll(protocol('blue')).length > 0)
+          await world.advance(2_000)
+          for (const name of OWNERS)
+            t.deepEqual(new Set(await world.during(readers[name].ask('getMany', KEYS))), new Set([3]), name)
+          return
+        }
+        t.deepEqual(new Set(await world.during(readers.red.ask('getMany', deleted))), new Set([2]))
+      },
+    )
 
 for (const crashed of [['red', 'green'], ['green']])
   test.serial(

@@ -145,9 +145,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
   })
 
   test(`a ${name} cache serves its only key again if the source stays slow, with one load at a time (C5)`, async (t) => {
-    const { source, read } = await stage((n) => (n === 1 ? 10 : 14_000), { ttlMs: 3_000 }, kind)
-    const served = (await read(70_000)).filter(({ atMs, value }) => atMs > 3_000 && value !== 'failed')
-    t.true(served[0].atMs < 30_000, `the first answer came at ${served[0].atMs} ms`)
+    const { source, read } = await stage((n) => (n === 1 ? 10 : 14_000), { ttlMs: 7_000 }, kind)
+    // Each result is 4 s late, which leaves it 3 s.
+    const served = (await read(74_000)).filter(({ atMs, value }) => atMs > 7_000 && value !== 'failed')
+    t.true(served[0].atMs < 34_000, `the first answer came at ${served[0].atMs} ms`)
     t.true(served.length >= 180, `${served.length} answers`)
     t.true(source.loads <= 7, `${source.loads} loads`)
   })

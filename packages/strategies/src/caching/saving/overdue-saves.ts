@@ -19,7 +19,7 @@ export class OverdueSaves {
   readonly #byKey = new Map<string, Set<OverdueSave>>()
 
   add(save: OverdueSave): void {
-    this.#byKey.set(save.key, (this.#byKey.get(save.key) ?? new Set()).add(save))
+    this.#byKey.getOrInsert(save.key, new Set()).add(save)
     if (this.#byKey.size > MAX_KEYS) this.#byKey.delete(this.#byKey.keys().next().value!)
   }
 

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import {
   closeSync,
   existsSync,
@@ -136,7 +136,7 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
       return store
     } catch (error) {
       if (error instanceof NewerFormatError) throw error
-      const why = error instanceof Error ? error.message : String(error)
+      const why = Error.isError(error) ? error.message : String(error)
       throw new InvalidOptionError('LmdbStore', 'path', `a writable folder (${why})`, path)
     }
   }
@@ -236,12 +236,17 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
     return this.#closed
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
   async #close(): Promise<void> {
     // LMDB ends the process if it is read after it was closed, as a failed write does.
-    if (this.#open > 0)
-      await new Promise<void>((resolve) => {
-        this.#whenIdle = resolve
-      })
+    if (this.#open > 0) {
+      const { promise, resolve } = Promise.withResolvers<void>()
+      this.#whenIdle = resolve
+      await promise
+    }
     // `close` of LMDB waits for the last commit to reach the disk, for ever if that has failed. An empty one succeeds.
     await this.#root.transaction(() => {}).catch(() => {})
     await this.#root.close()
@@ -451,7 +456,7 @@ function sizeOf(key: string, bytes: number): number {
 /** LMDB has no empty keys, and replaces lone surrogates. */
 function wire(key: string): string {
   const exact = exactKey(key)
-  return exact === null ? `k${key}` : `h${createHash('sha256').update(exact).digest('hex')}`
+  return exact === null ? `k${key}` : `h${hash('sha256', exact)}`
 }
 
 /** The name of an entry in files of preview 1 if it was different, else null. */

@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { is, requireOptions } from '@troupe/core'
 import { exactKey } from './exact-key.ts'
@@ -117,7 +117,7 @@ class MemcachedServer implements ValueServer {
   }
 
   concernsValue(error: unknown): boolean {
-    return error instanceof Error && /too large/i.test(error.message)
+    return Error.isError(error) && /too large/i.test(error.message)
   }
 
   /** Starts the first generation. @returns the one that is valid, which may be that of another process */
@@ -262,8 +262,7 @@ function newLife(): Buffer {
 function shortened(key: string): string {
   const isPlain = key.length <= MAX_KEY_LENGTH && /^[\x21-\x7e]*$/.test(key)
   if (isPlain) return `k${key}`
-  const hash = createHash('sha256').update(exactKey(key) ?? key)
-  return `h${hash.digest('hex')}`
+  return `h${hash('sha256', exactKey(key) ?? key)}`
 }
 
 function ignore(): void {}

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Adaptive, Arc, Fifo, Lfu, Lru, MemoryStore, S3Fifo, Sieve, WTinyLfu } from '../index.ts'
+import { Adaptive, Arc, evictionPolicies, Fifo, Lfu, Lru, MemoryStore, S3Fifo, Sieve, WTinyLfu } from '../index.ts'
 
 /** The keys that a store of 8 entries evicts. */
 function evictedBy(policy) {
@@ -12,12 +12,12 @@ function evictedBy(policy) {
   return evicted
 }
 
-test('a policy object evicts as its name does', (t) => {
+test('each policy is listed under its name', (t) => {
   for (const Policy of [Adaptive, Arc, Fifo, Lfu, Lru, S3Fifo, Sieve, WTinyLfu]) {
     const policy = new Policy()
     const evicted = evictedBy(policy)
     t.true(evicted.length > 0)
-    t.deepEqual(evicted, evictedBy(policy.name))
+    t.deepEqual(evicted, evictedBy(evictionPolicies[policy.name]()))
   }
 })
 
@@ -25,5 +25,7 @@ test('a second store refuses a policy object, and any store an object that is no
   const policy = new Lru()
   evictedBy(policy)
   t.throws(() => evictedBy(policy), { message: /a new policy for each store/ })
+  for (const spelling of ['lru', () => new Lru()])
+    t.throws(() => evictedBy(spelling), { message: /such as new Lru\(\)/ })
   t.throws(() => evictedBy({}), { code: 'INVALID_OPTION' })
 })

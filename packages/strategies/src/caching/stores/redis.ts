@@ -95,9 +95,9 @@ class RedisServer implements ValueServer {
 
   async get(names: readonly string[], leases: readonly Lease[]): Promise<Values> {
     if (!this.#addsHashTags) return this.#getInSlot(names, leases)
-    const leasesByTag = groupBy(leases, ({ key }) => hashTagOf(ENTRY + key))
+    const leasesByTag = Map.groupBy(leases, ({ key }) => hashTagOf(ENTRY + key))
     const found = new Map<string, Uint8Array | null>()
-    const reads = Array.from(groupBy(names, hashTagOf), async ([tag, group]) => {
+    const reads = Array.from(Map.groupBy(names, hashTagOf), async ([tag, group]) => {
       const values = await this.#getInSlot(group, leasesByTag.get(tag) ?? [])
       for (const [i, name] of group.entries()) found.set(name, values[i]!)
     })
@@ -362,16 +362,6 @@ function scriptLeasesOf(leases: readonly Lease[], names: readonly string[]): Scr
 function hashTagOf(name: string): string {
   const subject = name.startsWith(ENTRY) ? name.slice(1) : subjectOf(name.slice(1))
   return `{${(hash32(subject) >>> 12).toString(16).padStart(TAG_LENGTH - 2, '0')}}`
-}
-
-function groupBy<T>(items: readonly T[], groupOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const group = groupOf(item)
-    if (!groups.has(group)) groups.set(group, [])
-    groups.get(group)!.push(item)
-  }
-  return groups
 }
 
 /** Redis rejects larger numbers, so such a key gets no expiry. */

@@ -862,6 +862,17 @@ test('LmdbStore: a caller that changes the bytes it got does not change what is 
 })
 
 /** A store in a folder that goes with `close`. */
+test('await using commits and closes an LmdbStore', async (t) => {
+  const { store, path, close } = await disk()
+  t.teardown(close)
+  {
+    await using used = store
+    void used.set('a', 1, NEVER)
+  }
+  await using again = await LmdbStore.open({ path })
+  t.is(again.get('a', 0), 1)
+})
+
 async function disk(options: Partial<LmdbStoreOptions> = {}) {
   const path = options.path ?? mkdtempSync(join(tmpdir(), 'troupe-lmdb-'))
   const store = await LmdbStore.open({ ...options, path })

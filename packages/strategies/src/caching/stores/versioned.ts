@@ -34,8 +34,7 @@ export function versioned(store: OpaqueStore, version: string): Store {
     const entry = found as VersionedEntry | null | undefined
     if (entry?.version !== version) return undefined
     if (!keepsCopies) return unmarked(entry)
-    if (!originals.has(entry)) originals.set(entry, unmarked(entry))
-    return originals.get(entry)
+    return originals.getOrInsertComputed(entry, unmarked)
   }
 
   function markingCommits(versions: Versions): Versions {

@@ -81,7 +81,7 @@ export class RecentReads {
     const untilMs = sinceMs + (ctx.remainingMs ?? 0)
     const reply = ctx.reply<RecentAnswer<unknown>>()
     const session = request.after?.[0] ?? 0
-    this.#waiting.set(session, (this.#waiting.get(session) ?? new Set()).add({ request, reply, sinceMs, untilMs }))
+    this.#waiting.getOrInsert(session, new Set()).add({ request, reply, sinceMs, untilMs })
     return reply
   }
 

@@ -95,8 +95,7 @@ export class ResultChecks {
     if (!isReport(results)) return true
     if (term !== this.#term) this.#others.clear()
     this.#term = term
-    const other = this.#others.get(from) ?? { agreedIndex: 0, difference: null, early: null }
-    this.#others.set(from, other)
+    const other = this.#others.getOrInsert(from, { agreedIndex: 0, difference: null, early: null })
     const { early } = other
     other.early = null
     if (early !== null) this.#compare(other, early, nowMs)

@@ -484,9 +484,8 @@ class Incoming {
   /** Resolves when the piece is stored. */
   add(piece: Uint8Array): Promise<void> {
     this.place++
-    const taken = new Promise<void>((resolve) => {
-      this.#taken = resolve
-    })
+    const { promise: taken, resolve } = Promise.withResolvers<void>()
+    this.#taken = resolve
     this.#give(piece)
     return Promise.race([taken, this.#stored])
   }

@@ -70,7 +70,7 @@ export class Lending {
       // The answer of a discarded load may arrive while another load of the key is in progress.
       if (values?.[i]?.freshUntilMs !== 0) tagged.get(null)?.delete(key)
       const tags = values === undefined ? [null] : (values[i]!.tags ?? [])
-      for (const tag of tags) tagged.set(tag, (tagged.get(tag) ?? new Set<string>()).add(key))
+      for (const tag of tags) tagged.getOrInsert(tag, new Set()).add(key)
     })
     borrower.sent += keys.length
     borrower.isEnding = loans.size > MAX_LOANS || borrower.sent > MAX_SENT

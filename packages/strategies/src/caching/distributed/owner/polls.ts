@@ -69,7 +69,7 @@ export class Polls {
   /** Returns the place for the value of a key. */
   reserve(key: string, { readerId, keepMs }: Poll): { cached: Cached | null } {
     const result = { cached: null }
-    this.results.set(key, (this.results.get(key) ?? new Map()).set(readerId, result))
+    this.results.getOrInsert(key, new Map()).set(readerId, result)
     this.#ctx.after(keepMs, '$lapsed', () => {
       const readers = this.results.get(key)
       if (readers?.get(readerId) === result) readers.delete(readerId)

@@ -28,9 +28,9 @@ export class Change {
     this.write = write
     this.untilMs = clock.now() + (remainingMs ?? Number.POSITIVE_INFINITY)
     this.givesUpAtMs = clock.now() + SEARCH_PART * (remainingMs ?? Number.POSITIVE_INFINITY)
-    this.released = new Promise((resolve) => {
-      this.#resolveReleased = resolve
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.released = promise
+    this.#resolveReleased = resolve
   }
 
   release(): void {
@@ -66,15 +66,14 @@ export class OpenChanges {
   ofKey(key: string, change: Change, run: () => Promise<void>): Promise<void> {
     const { write } = change
     const earlier = this.whenSent([key])
-    const line: Line = this.lines.get(key) ?? { last: change, open: 0, lastDelete: 0, inFlight: 0 }
-    this.lines.set(key, line)
+    const line = this.lines.getOrInsert(key, { last: change, open: 0, lastDelete: 0, inFlight: 0 })
     change.number = line.last.number + 1
     line.last = change
     line.open++
     if (write === null) line.lastDelete = change.number
     else line.lastWrite = change
     const tags = write === null ? [] : [null, ...(Array.isArray(write.tags) ? write.tags : [])]
-    for (const tag of tags) this.#tagged.set(tag, (this.#tagged.get(tag) ?? new Set<Change>()).add(change))
+    for (const tag of tags) this.#tagged.getOrInsert(tag, new Set()).add(change)
     return this.#begin(change, earlier, run).finally(() => {
       for (const tag of tags) {
         this.#tagged.get(tag)?.delete(change)

@@ -49,14 +49,11 @@ export class OwnerLoader {
 
   /** @param passed the owners that have not answered */
   async #fetchAll(keys: readonly string[], reading: Reading, passed: readonly Owner[]): Promise<void> {
-    const byOwner = new Map<Owner | undefined, string[]>()
-    for (const key of keys) {
+    const byOwner = Map.groupBy(keys, (key) => {
       // Even without failover, another owner may have unsaved writes from a reader with another list.
       const owners = this.#owners.writeBehind ? this.#owners.ranked(key) : this.#owners.candidates(key)
-      const owner = owners.find((each) => !passed.includes(each))
-      if (!byOwner.has(owner)) byOwner.set(owner, [])
-      byOwner.get(owner)!.push(key)
-    }
+      return owners.find((each) => !passed.includes(each))
+    })
     const parts = [...byOwner].map(async ([owner, some]) => {
       if (owner === undefined) return this.#withoutOwner(some, reading, passed)
       const missing = await this.#fetchFrom(owner, some, reading, passed.length === 0 ? 'first' : 'stand-in')

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 
 export type Word = string | Buffer
 
@@ -78,14 +78,14 @@ export class Connection {
 
   /** Sends only the hash of a script. Later commands overtake it if the server does not know that hash. */
   async runByHash(script: string, keys: readonly Word[], args: readonly Word[]): Promise<unknown> {
-    const hash = this.#hashes.get(script)
+    const sha1 = this.#hashes.get(script)
     try {
-      if (hash !== undefined) return await this.#sendTo('EVALSHA', [hash, `${keys.length}`], keys, args)
+      if (sha1 !== undefined) return await this.#sendTo('EVALSHA', [sha1, `${keys.length}`], keys, args)
     } catch (error) {
       if (!String(error).includes('NOSCRIPT')) throw error
     }
     const reply = await this.run(script, keys, args)
-    this.#hashes.set(script, createHash('sha1').update(script).digest('hex'))
+    this.#hashes.set(script, hash('sha1', script))
     return reply
   }
 

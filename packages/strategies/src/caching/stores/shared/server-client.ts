@@ -103,8 +103,7 @@ export class ServerClient {
     if (this.#reads === null || this.#reads.places.size >= BATCH) this.#reads = this.#beginReads(names[0]!)
     const { places, leases, values } = this.#reads
     const placeOf = (name: string): number => {
-      if (!places.has(name)) places.set(name, places.size)
-      return places.get(name)!
+      return places.getOrInsert(name, places.size)
     }
     if (lease !== undefined && this.#server.commit !== undefined) {
       placeOf(ENTRY + lease.key)

@@ -111,9 +111,7 @@ export function groupsIn(disk: Disk, log: DiskLog, names: LogNames, prefix: stri
   const storages = new Map<string, RaftStorage>()
   return {
     storage(group) {
-      const storage = storages.get(group) ?? new DiskStorage(disk, log, names, prefix + group, SMALL_BYTES)
-      storages.set(group, storage)
-      return storage
+      return storages.getOrInsertComputed(group, () => new DiskStorage(disk, log, names, prefix + group, SMALL_BYTES))
     },
     async groups() {
       const all = await log.groups()

@@ -253,9 +253,7 @@ export class OpenLog {
   write(group: string, write: LogWrite): Promise<void> {
     if (this.#batch === null || this.#batch.bytes > BATCH_BYTES) this.#batch = this.#nextBatch()
     const { writes, done } = this.#batch
-    const earlier = writes.get(group)
-    if (earlier === undefined) writes.set(group, [write])
-    else earlier.push(write)
+    writes.getOrInsert(group, []).push(write)
     for (const { data } of write.entries) this.#batch.bytes += data.length
     return done
   }

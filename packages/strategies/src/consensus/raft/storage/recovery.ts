@@ -63,9 +63,7 @@ export async function readLog(
     lastBytes = bytes.subarray(0, end)
     tail = tailOf(bytes, end)
     for (const step of steps) {
-      const found = groups.get(step.group) ?? new FoundLog()
-      groups.set(step.group, found)
-      found.take(step, number)
+      groups.getOrInsertComputed(step.group, () => new FoundLog()).take(step, number)
     }
   }
   return { segments, groups, lastBytes, tail }
