@@ -6,9 +6,9 @@ import { queue } from '../index.ts'
 
 const range = (count) => Array.from({ length: count }, (_, i) => i)
 
-async function start(options = {}, settings = {}) {
+async function start(options = {}) {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'a', runtime, log: false, ...settings })
+  const system = await createSystem({ name: 'a', runtime, log: false })
   const jobs = queue(system, 'jobs', { shards: 1, ...options })
   const done = (work) => within(runtime, work)
   const sleep = (ms) => new Promise((resolve) => system.after(ms, resolve))
@@ -303,4 +303,18 @@ slowTest('purge deletes the replacement of an active job', async (t) => {
   t.false(started.includes('second'))
   t.true(started.includes('after the call'))
   t.is(await done(jobs.result({ id: 'a' })), 'first')
+})
+
+test('await using stops a worker after its running job', async (t) => {
+  const { runtime, jobs, done, sleep, addAll } = await start()
+  await addAll(2, 'mail', () => ({}))
+  const ended = []
+  const work = async () => {
+    await using _ = jobs.work((payload) => sleep(1_000).then(() => ended.push(payload)), { concurrency: 1 })
+    await sleep(500)
+  }
+  await done(work())
+  t.deepEqual(ended, ['mail'])
+  await runtime.advance(5_000)
+  t.deepEqual(ended, ['mail'])
 })

@@ -211,7 +211,7 @@ export interface HolderFields {
   readonly worker: string
   leaseMs: number
   untilMs: number
-  /** Null for an older worker, which runs no job alone. */
+  /** Null until the worker's first request, and in the rows of earlier versions. */
   suspects: Suspects | null
 }
 

@@ -220,8 +220,7 @@ export interface Exchange {
   /** The maximum number of new jobs, and the highest priority number that they may have. */
   readonly wanted: number
   readonly priority: number
-  /** Absent from an older worker, which runs no job alone. */
-  readonly trial?: Trial
+  readonly trial: Trial
   /** The leases of jobs that have stalled before, and have now run long enough to be no suspects. */
   readonly cleared?: readonly number[]
   /** The version of the options that the worker knows, and those options if the partition may lack them. */

@@ -20,12 +20,11 @@ async function checkout(rest, options = {}, child = undefined) {
 test('a step without attempts blocks its run, and a deployment continues it (W7)', async (t) => {
   let attempts = 0
   const { stage, calls, deploy } = await checkout((ctx) => ctx.step('ship', () => attempts++ + undefined.zip, FAST))
-  await stage.world.advance(600_000)
   const { status, error } = await stage.status()
   t.deepEqual([status, error.step, error.cause.name, attempts], ['blocked', 'ship', 'TypeError', 5])
 
   await deploy((ctx) => ctx.step('ship', () => attempts++ + undefined.zip, FAST))
-  await stage.world.advance(600_000)
+  await stage.world.advance(1_000)
   t.like(await stage.status(), { status: 'blocked' })
   t.is(attempts, 6)
 
@@ -41,7 +40,7 @@ test('retry gives a step that blocks its run one more attempt, and cancel undoes
     ctx.step('ship', ({ attempt }) => seen.push(attempt) && fail('down'), ONCE),
   )
   t.true(await stage.during(stage.run.retry()))
-  await stage.world.advance(60_000)
+  await stage.world.advance(1_000)
   t.deepEqual(seen, [1, 2])
   t.true(await stage.during(stage.run.cancel()))
   t.is((await stage.error(t)).reason, 'cancelled')

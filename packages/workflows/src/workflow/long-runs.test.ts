@@ -4,7 +4,7 @@ import { memoryEngine, store } from '@troupe/data'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
 import { workflow, workflows } from '../index.ts'
-import { begun, Child, DAY, Flow, fail, never, recorder, Stage } from '../testing/stage.ts'
+import { begun, Child, DAY, Flow, never, recorder, reject, Stage } from '../testing/stage.ts'
 
 async function all(items) {
   const found = []
@@ -120,7 +120,7 @@ test('terminate ends a run and its child without an undo, and remove frees the i
 })
 
 test('list selects by error, time and version, and each keeps its rate', async (t) => {
-  const code = async (_, input) => fail(input)
+  const code = async (_, input) => reject(input)
   const stage = await Stage.start(code)
   for (const id of ['a', 'b']) await t.throwsAsync(stage.during(stage.runs.run(id, `no ${id}`)))
   await stage.deploy(code, 2)

@@ -1,7 +1,7 @@
 // [slow]
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { begun, Child, DAY, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
+import { begun, Child, DAY, fail, never, ONCE, recorder, reject, Stage } from '../testing/stage.ts'
 
 const status = async (stage) => (await stage.during(stage.run.status())).status
 
@@ -163,7 +163,7 @@ test('the output of a run that does not exist rejects', async (t) => {
 
 test('retry({ from }) gives a failed step a new id', async (t) => {
   const ids = []
-  const stage = await begun((ctx) => ctx.step('pay', ({ id }) => ids.push(id) === 1 && fail('declined'), ONCE))
+  const stage = await begun((ctx) => ctx.step('pay', ({ id }) => ids.push(id) === 1 && reject('declined'), ONCE))
   await stage.during(stage.run.retry({ from: 'pay' }))
   await stage.world.advance(500)
   t.is(ids.length, 2)
@@ -171,7 +171,7 @@ test('retry({ from }) gives a failed step a new id', async (t) => {
 })
 
 test('a signal id prevents a duplicate after retry({ from }) of its wait', async (t) => {
-  const stage = await begun(async (ctx) => ((await ctx.waitFor('go')) ? 'ok' : fail('rejected')))
+  const stage = await begun(async (ctx) => ((await ctx.waitFor('go')) ? 'ok' : reject('rejected')))
   await stage.during(stage.run.signal('go', false, { id: 'once' }))
   await stage.world.advance(500)
   await stage.during(stage.run.retry({ from: 'go' }))
@@ -186,7 +186,7 @@ test('a retry under a deployment with a bug at a passed place undoes nothing aga
     await step(ctx, 'charge')
     if (isBroken) undefined.field
     await ctx.waitFor('go')
-    await step(ctx, 'ship', () => fail('down'))
+    await step(ctx, 'ship', () => reject('down'))
   }
   const stage = await begun(code(false))
   await stage.during(stage.run.signal('go'))
@@ -209,7 +209,7 @@ for (const slow of ['undone', 'other'])
             ...ONCE,
             ...options,
           })
-        await step('handled', () => fail('no')).catch(() => step('fallback'))
+        await step('handled', () => reject('no')).catch(() => step('fallback'))
         await Promise.all([
           step('undone', undefined, { undo: () => {} }),
           step('other').then(() => step('after other')),
@@ -217,7 +217,7 @@ for (const slow of ['undone', 'other'])
         await ctx.child('child', Child)
         await ctx.sleep('nap', 1_000)
         const decision = await ctx.waitFor('go')
-        await step('last', () => isDown && fail('down'))
+        await step('last', () => isDown && reject('down'))
         return decision
       },
       {},
@@ -243,7 +243,7 @@ test('retry repeats the step that is the cause of the error, and skips what its 
   let isDown = true
   const stage = await begun(async (ctx) => {
     try {
-      return await ctx.step('charge', () => (isDown ? fail('down') : 'paid'), ONCE)
+      return await ctx.step('charge', () => (isDown ? reject('down') : 'paid'), ONCE)
     } catch (cause) {
       await ctx.sleep('pause', 1)
       await ctx.step('alert', () => {})
@@ -261,7 +261,7 @@ test('retry keeps a finished sleep, unless it has lost a race against a repeated
   const stage = await Stage.start(async (ctx) => {
     const limit = ctx.sleep('limit', 500).then(() => 'too slow')
     const winner = await Promise.race([ctx.step('work', () => stage.world.sleep(10), { undo: () => {} }), limit])
-    await Promise.all([ctx.sleep('trial', 2_000).then(() => isDown && fail('no')), ctx.waitFor('go')])
+    await Promise.all([ctx.sleep('trial', 2_000).then(() => isDown && reject('no')), ctx.waitFor('go')])
     return winner ?? 'in time'
   })
   await stage.begin()
@@ -279,7 +279,7 @@ for (const sleepMs of [5, 500])
     const stage = await begun(async (ctx) => {
       const book = async () => {
         await ctx.step('reserve', () => stage.world.sleep(50), { undo: () => {} })
-        await ctx.step('confirm', () => stage.world.sleep(1_000).then(() => isDown && fail('down')), ONCE)
+        await ctx.step('confirm', () => stage.world.sleep(1_000).then(() => isDown && reject('down')), ONCE)
       }
       await ctx.sleep('start', 300)
       await Promise.all([book(), ctx.sleep('cool', sleepMs)])
@@ -305,7 +305,7 @@ test('retry repeats the sleeps and timeouts that have lost races in a long loop 
       winners.add(await Promise.race([ctx.step(`work ${i}`, () => 'work', { undo: () => {} }), limit]))
     }
     await ctx.sleep('nap', 500)
-    await ctx.step('last', () => isDown && fail('down'), ONCE)
+    await ctx.step('last', () => isDown && reject('down'), ONCE)
     return [...winners]
   })
   await stage.error(t)
@@ -318,7 +318,7 @@ test('retry repeats the sleeps and timeouts that have lost races in a long loop 
 test('retry from a call repeats it under a new id (W8)', async (t) => {
   const ids = []
   const stage = await begun(async (ctx) => {
-    if ((await ctx.step('stock', ({ id }) => ids.push(id))) === 1) fail('sold out')
+    if ((await ctx.step('stock', ({ id }) => ids.push(id))) === 1) reject('sold out')
     return ctx.waitFor('go')
   })
   await t.throwsAsync(stage.during(stage.run.retry({ from: 'stok' })), { message: /no call with the name "stok"/ })
@@ -432,7 +432,7 @@ test('an error keeps its message, code, causes and stack, whatever was thrown', 
   )
 
   t.like(plain.cause, { message: 'duplicate key', code: '23505' })
-  t.regex(many.message, /refused ::1; refused 127.0.0.1$/)
+  t.regex(many.message, /refused ::1; refused 127.0.0.1; deploy a fix/)
   t.like(nested.cause, { message: 'outer', cause: { message: 'middle', cause: { message: 'inner', code: '7' } } })
   t.regex(nested.cause.stack, /^Error: outer\n {4}at [^/\n]*mistakes\.test/)
 })

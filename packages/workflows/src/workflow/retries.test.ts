@@ -2,7 +2,7 @@
 import { createSystem } from '@troupe/core'
 import test from 'ava'
 import { workflow, workflows } from '../index.ts'
-import { begun, Child, Flow, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
+import { begun, Child, Flow, never, ONCE, recorder, reject, Stage } from '../testing/stage.ts'
 
 const settle = (stage) => stage.world.advance(1_000)
 
@@ -118,7 +118,7 @@ async function family(parent) {
   const stage = await begun(
     (ctx) => step(ctx, 'charge').then(() => parent(ctx)),
     async (ctx) => {
-      await ctx.step('book', () => carrier.isDown && fail('down'), ONCE)
+      await ctx.step('book', () => carrier.isDown && reject('down'), ONCE)
       await ctx.sleep('pick up', 10_000)
       await step(ctx, 'ship')
     },

@@ -2,7 +2,7 @@
 // The cells of "States and events" in docs/workflows.md that the scenario run-programs does not reach.
 import test from 'ava'
 import { FinalError } from '../index.ts'
-import { Child, fail, ONCE, Stage } from '../testing/stage.ts'
+import { Child, fail, ONCE, reject, Stage } from '../testing/stage.ts'
 
 const holding = (begins) => async (ctx, input) => {
   await ctx.step('begin', () => void begins.push(input))
@@ -107,7 +107,7 @@ test('a retried run that has left memory in line can fail again', async (t) => {
 test('one retry repeats all failures in nested errors, and no handled one (W8)', async (t) => {
   const calls = []
   const code = async (ctx) => {
-    const step = (name) => ctx.step(name, () => calls.push(name) <= 3 && fail('down'), ONCE).catch((error) => error)
+    const step = (name) => ctx.step(name, () => calls.push(name) <= 3 && reject('down'), ONCE).catch((error) => error)
     const [, a, b] = await Promise.all(['handled', 'a', 'b'].map(step))
     await ctx.step('report', () => {})
     if (a || b) throw new Error('outer', { cause: new AggregateError([a, new Error('inner', { cause: b })]) })
@@ -126,10 +126,6 @@ test('a child refuses the options that would have no effect', async (t) => {
     await t.throwsAsync(stage.during(stage.runs.run(name, { [name]: value })), {
       message: new RegExp(`cannot start.*"${name}"`),
     })
-
-  const former = await (await Stage.start(code, {}, async () => 1)).begin({ timeoutMs: 1 })
-  t.is(await former.result(), 1)
-  t.regex(former.log.join(), /does not affect the child/)
 })
 
 test('ctx.now stays the same in each replay of a run that was blocked before its first call', async (t) => {

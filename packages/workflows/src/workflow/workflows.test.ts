@@ -5,7 +5,7 @@ import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'
 import { type StepContext, type WorkflowContext, WorkflowError, workflow, workflows } from '../index.ts'
-import { begun, Child, type Code, DAY, Flow, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
+import { begun, Child, type Code, DAY, Flow, fail, never, ONCE, recorder, reject, Stage } from '../testing/stage.ts'
 
 test('a run that is started twice runs once, with its first input (W1)', async (t) => {
   const { calls, step } = recorder()
@@ -36,7 +36,7 @@ slowTest('a saga has the same effects if its node crashes in any one of its step
   const all = ['a', 'b', 'c', 'undo c', 'undo b', 'undo a']
   for (const [i, crashed] of all.entries()) {
     const calls: string[] = []
-    const effect = (name: string) => (calls.push(name) === i + 1 ? never() : name === 'c' && fail('no'))
+    const effect = (name: string) => (calls.push(name) === i + 1 ? never() : name === 'c' && reject('no'))
     const stage = await begun(async (ctx) => {
       for (const name of 'abc')
         await ctx.step(name, () => effect(name), { ...ONCE, undo: () => effect(`undo ${name}`) })
@@ -66,7 +66,7 @@ test('a race keeps its winner in a replay, however long the chains of promises a
   t.is(await stage.result(), 'quick')
 })
 
-test('a step is retried with backoff, also after a timeout, and then fails with its cause', async (t) => {
+test('a step is retried with backoff, also after a timeout, and then blocks its run with its cause', async (t) => {
   const starts: number[] = []
   const aborts: string[] = []
   const stage: Stage = await Stage.start((ctx) =>
@@ -83,9 +83,10 @@ test('a step is retried with backoff, also after a timeout, and then fails with 
   await stage.begin()
 
   t.like(await stage.error(t), {
-    reason: 'failed',
+    reason: 'blocked',
     step: 'flaky',
-    message: 'run "r" of flow: step "flaky" failed in attempt 4: no 4',
+    message:
+      'run "r" of flow: step "flaky" failed in attempt 4: no 4; deploy a fix, retry the run, or cancel it to undo it',
     cause: { message: 'no 4', code: 'MINE' },
   })
   t.deepEqual(
@@ -173,7 +174,7 @@ test('a failure waits for running steps, and then undoes all that started in rev
   const stage: Stage = await Stage.start(async (ctx) => {
     await ctx.step('a', () => 7, { undo: ({ result }) => calls.push(`undo a ${result}`) })
     const slow = () => stage.world.sleep(500).then(() => calls.push('slow ended'))
-    await Promise.all([step(ctx, 'slow', slow), step(ctx, 'bad', () => fail('no')), ctx.sleep('nap', DAY)])
+    await Promise.all([step(ctx, 'slow', slow), step(ctx, 'bad', () => reject('no')), ctx.sleep('nap', DAY)])
     await step(ctx, 'unreached')
   })
   await stage.begin()
@@ -208,7 +209,7 @@ test('an undo that keeps failing blocks the run, and no earlier undo overtakes i
   const stage = await begun(async (ctx) => {
     await step(ctx, 'a')
     await ctx.step('b', () => {}, { attempts: 2, backoff: { minMs: 10 }, undo: () => isDown && fail('down') })
-    fail('no')
+    reject('no')
   })
 
   t.like(await stage.error(t), { reason: 'blocked', step: 'b', retryable: true, cause: { message: 'down' } })
@@ -225,10 +226,10 @@ test('retry keeps results and handled failures, and repeats undone steps with ne
   const stage = await begun(async (ctx) => {
     const step = (name: string, work = () => {}, undo?: () => void) =>
       ctx.step(name, ({ id }) => calls.push([name, id]) && work(), { ...ONCE, ...(undo && { undo }) })
-    await step('handled', () => fail('no')).catch(() => ctx.waitFor('go', { timeoutMs: 1 }))
+    await step('handled', () => reject('no')).catch(() => ctx.waitFor('go', { timeoutMs: 1 }))
     await Promise.all([step('kept'), step('undone', undefined, () => {})])
     await step('later')
-    await step('last', () => isDown && fail('down'))
+    await step('last', () => isDown && reject('down'))
     return 'done'
   })
   await stage.error(t)
@@ -260,7 +261,7 @@ test('children run in parallel, and a failed one cancels the others before the p
       if (typeof input === 'number') return 2 * input
       if (input === 'sleep') await step(ctx, 'child')
       await ctx.sleep('nap', input === 'sleep' ? DAY : 500)
-      fail(String(input))
+      reject(String(input))
     },
   )
 
@@ -295,7 +296,7 @@ test('retry of a parent retries its failed child, and repeats no completed one',
   let isDown = true
   const stage = await begun(
     async (ctx) => [await step(ctx, 'a'), await ctx.child('x', Child, 'good'), await ctx.child('y', Child, 'bad')],
-    (ctx, input) => step(ctx, String(input), () => (input === 'bad' && isDown ? fail('down') : input)),
+    (ctx, input) => step(ctx, String(input), () => (input === 'bad' && isDown ? reject('down') : input)),
   )
   await stage.error(t)
   isDown = false
@@ -310,7 +311,7 @@ test('retry of a parent starts a new child if the input of the child has changed
   let isDown = true
   const stage = await begun(
     async (ctx) => ctx.child('print', Child, await ctx.step('reserve', () => ++seat, { undo: () => {} })),
-    (ctx, input) => ctx.step('print', () => (isDown ? fail('down') : `seat ${input}`), ONCE),
+    (ctx, input) => ctx.step('print', () => (isDown ? reject('down') : `seat ${input}`), ONCE),
   )
   await stage.error(t)
   isDown = false
@@ -354,7 +355,7 @@ slowTest('retry repeats more calls than a turn can move, also if its node crashe
     if ((await ctx.step('round', () => ++rounds, { undo: () => {} })) > 1) return ctx.waitFor('go')
     for (let i = 0; i < 6; i++)
       await Promise.all(Array.from({ length: 100 }, (_, j) => ctx.step(`${i} ${j}`, () => {})))
-    return fail('no')
+    return reject('no')
   })
   stage.id = 'x'.repeat(512)
   await stage.begin()
@@ -374,7 +375,7 @@ test('retry repeats a sleep that has failed the run by winning a race, and no ot
   let isSlow = true
   const stage = await begun(async (ctx) => {
     await ctx.sleep('before', 100)
-    const limit = ctx.sleep('limit', 1_000).then(() => fail('too slow'))
+    const limit = ctx.sleep('limit', 1_000).then(() => reject('too slow'))
     return Promise.race([ctx.step('work', () => (isSlow ? never() : 'done'), { timeoutMs: 2_000 }), limit])
   })
   await stage.error(t)
@@ -574,7 +575,7 @@ slowTest('a loop over the stand-in for an added step ends (W6)', async (t) => {
 
 test('an open undo continues after a step that was added in front of it (W4, W6)', async (t) => {
   const { calls, step } = recorder()
-  const stage = await begun((ctx) => ctx.step('a', () => fail('no'), { ...ONCE, undo: never }))
+  const stage = await begun((ctx) => ctx.step('a', () => reject('no'), { ...ONCE, undo: never }))
   await stage.deploy(stepsOf(step, 'added', 'a'))
 
   t.is((await stage.error(t)).step, 'a')
@@ -585,7 +586,7 @@ test('a run that an added step has stopped resumes after a rollback (W6)', async
   const { step } = recorder()
   const stage = await begun(stepsOf(step, 'a', 'go'))
   await stage.deploy(async (ctx, input) => {
-    await ctx.step('check', () => fail('broken'), ONCE)
+    await ctx.step('check', () => reject('broken'), ONCE)
     return stepsOf(step, 'a', 'go')(ctx, input)
   })
   await stage.during(stage.run.signal('go'))
@@ -619,7 +620,7 @@ test('retry repeats an added step that has failed (W6)', async (t) => {
   let isDown = true
   const stage = await begun(stepsOf(step, 'a', 'go'))
   await stage.deploy(async (ctx, input) => {
-    await ctx.step('check', () => isDown && fail('down'), ONCE)
+    await ctx.step('check', () => isDown && reject('down'), ONCE)
     return stepsOf(step, 'a', 'go')(ctx, input)
   })
   await stage.during(stage.run.signal('go'))
@@ -730,7 +731,7 @@ for (const hasUndo of [true, false])
       const old: Code = async (ctx) => {
         await ctx.step('a', () => {}, { undo: effect('undo a') })
         await ctx.waitFor('go')
-        fail('no')
+        reject('no')
       }
       const next: Code = (ctx, input) =>
         ctx.step('added', effect('added'), hasUndo ? { undo: effect('undo added') } : {}).then(() => old(ctx, input))
@@ -797,7 +798,7 @@ test('workflows names itself and its own options when it rejects an option', asy
 })
 
 test('the warnings about a failed attempt and a failed run name the run', async (t) => {
-  const stage = await begun((ctx) => ctx.step('s', () => fail('no'), ONCE).catch(() => fail('sold out')))
+  const stage = await begun((ctx) => ctx.step('s', () => reject('no'), ONCE).catch(() => reject('sold out')))
 
   t.deepEqual(stage.log, ['run "r" of flow: step "s" failed in attempt 1: no', 'run "r" of flow failed: sold out'])
 })
@@ -811,7 +812,7 @@ test('a run whose result cannot be saved is named in the log', async (t) => {
 test('a copy of the context of a step or an undo has its signal', async (t) => {
   const copies: StepContext[] = []
   const copy = (step: StepContext) => void copies.push({ ...step })
-  await begun((ctx) => ctx.step('s', copy, { undo: copy }).then(() => fail('no')))
+  await begun((ctx) => ctx.step('s', copy, { undo: copy }).then(() => reject('no')))
 
   t.deepEqual(
     copies.map(({ signal }) => signal instanceof AbortSignal),
@@ -829,7 +830,7 @@ test('a step accepts Infinity for its attempts and its timeout', async (t) => {
   t.is(await stage.result(), 7)
 })
 
-slowTest('a mistake fails its own run with a clear error, after the undo', async (t) => {
+slowTest('a mistake blocks its own run with a clear error, and a cancel undoes it', async (t) => {
   const large = new Uint8Array(16_000_000)
   const mistakes: [RegExp, Code][] = [
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
@@ -846,9 +847,12 @@ slowTest('a mistake fails its own run with a clear error, after the undo', async
       (ctx) => ctx.step('s', never, { ...ONCE, timeoutMs: 50 }),
     ],
     [/"inner" was called by a step or a timer/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
-    [/fetch failed \(refused\)$/, () => Promise.reject(new Error('fetch failed', { cause: new Error('refused') }))],
+    [
+      /fetch failed \(refused\); deploy/,
+      () => Promise.reject(new Error('fetch failed', { cause: new Error('refused') })),
+    ],
     [/thrown: null/, () => Promise.reject(null)],
-    [/x$/, async () => fail(`${'x'.repeat(999)}😀`)],
+    [/x$/, async () => reject(`${'x'.repeat(999)}😀`)],
   ]
   const undone = new Set<string>()
   const stage = await Stage.start(async (ctx, input) => {
@@ -858,6 +862,9 @@ slowTest('a mistake fails its own run with a clear error, after the undo', async
 
   for (const [i, [message]] of mistakes.entries())
     await t.throwsAsync(stage.during(stage.runs.run(String(i), i)), { instanceOf: WorkflowError, message })
+  t.deepEqual([...undone], [String(mistakes.length - 1)])
+  await stage.during(stage.runs.each({ status: 'blocked' }, (run) => run.cancel()))
+  await stage.world.advance(1_000)
   t.is(undone.size, mistakes.length)
   t.is(await stage.during(stage.runs.run('good', -1)), 'fine')
   t.like(await t.throwsAsync(stage.runs.start('large', large)), { reason: 'limit' })
