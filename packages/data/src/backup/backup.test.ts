@@ -1,11 +1,10 @@
 // [slow] [release]
-import { actor, protocol } from '@troupe/core'
+import { protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { regionProtocol } from '../entities/format/region-protocol.ts'
 import {
   ByColumn,
   ByRange,
@@ -22,7 +21,7 @@ import {
   store,
   Voting,
 } from '../index.ts'
-import { BackupAgent, backupNode } from '../local/backup-agent.ts'
+import { BackupAgent } from '../local/backup-agent.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { localData } from '../local/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
@@ -218,15 +217,8 @@ slowTest('money under way is neither lost nor doubled by a restore into other sh
   }
 })
 
-slowTest('a restore doubles no message while the records of delivery are in side rows', async (t) => {
+slowTest('a restore doubles no message that was in transit during the backup', async (t) => {
   const old = await cluster(3, bank(3))
-  const { system } = old.nodes.a
-  // A region of preview 2 registers only this protocol.
-  const region = system.spawn(actor(regionProtocol('account'), () => ({ $claimed() {}, $claims() {} })))
-  system.register(regionProtocol('account'), region)
-  await old.world.advance(2_000)
-  await old.during(system.stop(region))
-  await old.world.advance(5_000)
   const stop = load(8, (loop, i) => old.nodes.b.accounts.get(`${loop}`).ask('transfer', `${(loop + i + 1) % 8}`))
   await old.world.advance(70)
   const chunks = await old.backup()
@@ -466,14 +458,6 @@ test('writes continue when the node that has paused them dies, and an urgent wri
     t.true(ms > 200 && ms < 500, `${ms} ms`)
   }
   t.true((await tookMs(() => rows.put('k', 1, { timeoutMs: 100 }))) < 100)
-})
-
-slowTest('backup and restore refuse while a node of preview 2 has a keyspace', async (t) => {
-  const { world, nodes, during, backup, restore } = await cluster(3, withRows())
-  await during(nodes.c.system.stop(nodes.c.system.extension(backupNode).agent))
-  await world.advance(1_000)
-  await t.throwsAsync(backup(), { message: /on c does not support backup; finish the rolling update/ })
-  await t.throwsAsync(restore(await sample()), { message: /on c does not support restore/ })
 })
 
 const OLD = { keyspaces: { old: {} } }

@@ -389,6 +389,8 @@ for (const [what, usual, wrong, message] of MIXES)
     async (t) => {
       const { world, nodes, started, add } = await mixed((node) => (node.incarnation > 1 ? wrong : usual)(node))
       t.deepEqual(await add('a'), [1])
+      // A keyspace that is still being created would wait for the silent member.
+      await world.during(nodes.a.rows.put('first', 1, PATIENT))
       await world.during(world.stop('c'))
       await world.during(world.boot('c'))
       started.length = 0
@@ -407,15 +409,6 @@ for (const [what, usual, wrong, message] of MIXES)
       t.true((await world.during(nodes.a.data.status())).isReady)
     },
   )
-
-slowTest('a node with an engine refuses a name that a host of preview 2 has', async (t) => {
-  const { world, nodes } = await mixed(inMemory)
-  const Host = protocol('keyspace-host/old')
-  nodes.a.system.register(Host, nodes.a.system.spawn(actor(Host, () => ({}))))
-  await world.advance(2_000)
-  const rows = keyspace(nodes.b.system, 'old')
-  await t.throwsAsync(world.during(rows.put('k', 1)), { code: 'KEYSPACE_OPTIONS', message: /uses the embedded store/ })
-})
 
 // Members from the database
 

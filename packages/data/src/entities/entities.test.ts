@@ -707,7 +707,7 @@ test.serial('a client copies the payload of a message before it looks for a serv
   t.deepEqual(await ada.ask('notes', undefined, ASK), [['one'], ['one']])
 })
 
-slowTest('clients that have seen the same cost an entity one answer for each change [real time]', async (t) => {
+slowTest('followers that have seen the same cost an entity one answer for each change [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   let answers = 0
@@ -723,12 +723,13 @@ slowTest('clients that have seen the same cost an entity one answer for each cha
   })
   const ada = entities(system, counted).get('ada')
   await ada.ask('write', 'one', ASK)
-  const gate = await system.find(entitiesOf(Board))
-  const [seen] = (await gate.ask('follow', ['ada', 'notes', undefined, null], ASK))!
-  const waiting = Array.from({ length: 1_000 }, () => gate.ask('follow', ['ada', 'notes', undefined, seen], ASK))
-  await gate.ask('request', ['ada', 'write', 'two'])
-  for (const shown of await Promise.all(waiting)) t.deepEqual(shown?.[1], ['one', 'two'])
-  t.is(answers, 2)
+  const followers = Array.from({ length: 1_000 }, () => ada.follow('notes')[Symbol.asyncIterator]())
+  const next = () => Promise.all(followers.map((follower) => follower.next()))
+  await next()
+  answers = 0
+  await ada.ask('write', 'two', ASK)
+  for (const { value } of await next()) t.deepEqual(value, ['one', 'two'])
+  t.is(answers, 1)
 })
 
 interface Desk {

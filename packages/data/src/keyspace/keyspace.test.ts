@@ -6,7 +6,6 @@ import { promisify } from 'node:util'
 import suite, { keyvIteratorTests } from '@keyv/test-suite'
 import { type Actor, type ActorSystem, type AskOptions, actor, createSystem, memorySeeds, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { Majority } from '@troupe/strategies/replication'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import { hasSmallDisks, withSmallDisk } from '@troupe/test-tools/small-disk'
 import { manualRuntime, within } from '@troupe/testkit'
@@ -17,6 +16,7 @@ import { statusOf } from '../embedded/control/status.ts'
 import { togetherMoves } from '../embedded/placement/rules/leaders.ts'
 import { type PlanOptions, placed } from '../embedded/placement/rules/replicas.ts'
 import type { LedShard } from '../embedded/placement/snapshot.ts'
+import { Consensus } from '../embedded/replication/consensus.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import {
   ByRange,
@@ -412,7 +412,7 @@ slowTest('keyv reports a value that is too large, and set resolves to false', as
 
 /** Counts the reads that travel together, and takes a while for each message. */
 class SlowReads implements Replication {
-  readonly #plain = new Majority({ copies: 1 })
+  readonly #plain = new Consensus(1)
   readonly name: string = this.#plain.name
   readonly guarantee: Replication['guarantee'] = this.#plain.guarantee
   readonly copies = 1
@@ -554,12 +554,12 @@ function inOrder(nodes: readonly string[], draining: readonly string[] = []): Sh
 test('status misses no copy because of nodes that drain or only use the keyspace', (t) => {
   const holders = ['a', 'b', 'c', 'd', 'e']
   const present = new Map(holders.map((name) => [name, { name, holdsCopies: true }]))
-  t.is(statusOf(inOrder(holders), new Majority(), present).missing, 0)
-  t.is(statusOf(inOrder(holders, ['e']), new Majority(), present).missing, 0)
+  t.is(statusOf(inOrder(holders), new Consensus(), present).missing, 0)
+  t.is(statusOf(inOrder(holders, ['e']), new Consensus(), present).missing, 0)
   const four = new Map([...present].slice(0, 4)).set('web', { name: 'web', holdsCopies: false })
-  t.is(statusOf(inOrder(holders.slice(0, 4)), new Majority(), four).missing, 0)
+  t.is(statusOf(inOrder(holders.slice(0, 4)), new Consensus(), four).missing, 0)
   four.delete('a')
-  t.true(statusOf(inOrder(holders.slice(0, 4)), new Majority(), four).missing > 0)
+  t.true(statusOf(inOrder(holders.slice(0, 4)), new Consensus(), four).missing > 0)
 })
 
 test('withoutMajority counts shards that no majority can decide for, neither of the old copies nor of the new ones', (t) => {
@@ -570,7 +570,7 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
     shards: [{ number: 2, founders: [], first: null, copies: [...copies, ...more] }],
   })
   const lost = (map: ShardMap, ...nodes: string[]): boolean =>
-    statusOf(map, new Majority(), here(...nodes)).withoutMajority === 1
+    statusOf(map, new Consensus(), here(...nodes)).withoutMajority === 1
 
   t.false(lost(of(), 'a', 'b'))
   t.true(lost(of(), 'a', 'z'))
@@ -578,9 +578,9 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
   t.false(lost(growing, 'a', 'b'), 'two of the three that have everything')
   t.true(lost(growing, 'a', 'd', 'e'), 'the new ones may have no data yet')
   t.true(lost(growing, 'a', 'd'))
-  t.is(statusOf(null, new Majority(), here('a')).withoutMajority, 0)
+  t.is(statusOf(null, new Consensus(), here('a')).withoutMajority, 0)
 
-  const atRisk = (...nodes: string[]): number => statusOf(of(), new Majority(), here(...nodes)).atRisk
+  const atRisk = (...nodes: string[]): number => statusOf(of(), new Consensus(), here(...nodes)).atRisk
   t.deepEqual([atRisk('a', 'b', 'c'), atRisk('a', 'b'), atRisk('a')], [0, 1, 0])
 })
 
@@ -597,7 +597,7 @@ test('withoutMajority counts a shard whose move has changed its voters, and has 
     const hosts = Object.entries({ a, c }).map(
       ([name, facts]) => [name, { name, holdsCopies: true, ...facts }] as const,
     )
-    return statusOf(map, new Majority(), new Map(hosts)).withoutMajority
+    return statusOf(map, new Consensus(), new Map(hosts)).withoutMajority
   }
   const leaderless = { leading: [], leaderless: [2] }
   const following = { leading: [], leaderless: [] }

@@ -5,7 +5,7 @@ import { StoreCluster } from '../testing/store-cluster.ts'
 import { clusterRelease } from './cluster-release.ts'
 
 const KEPT = { store: () => ({ keepRelease: '0.2' }) }
-const RAISED = { name: '0.3', canRollBack: true, rollbackTo: '0.4', waitingFor: [] }
+const RAISED = { name: '0.3', canRollBack: true, rollbackTo: '0.5', waitingFor: [] }
 const waitingFor = (...names) => ({ name: '0.2', canRollBack: true, rollbackTo: '0.2', waitingFor: names })
 
 const releaseOn = async (cluster, node) => (await cluster.during(cluster.store(node).status())).release

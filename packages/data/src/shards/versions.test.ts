@@ -9,9 +9,9 @@ import { ASK } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 
 const message =
-  /node "o" uses keyspace "rows" with a version of Troupe before 0\.4\.0.* update all nodes to 0\.4\.0 first/
+  /node "o" uses keyspace "rows" with a version of Troupe before 0\.5\.0.* update all nodes to 0\.5\.0 first/
 
-/** Starts the node `o`, whose host introduces itself as those of 0.3.0 do. */
+/** Starts the node `o`, whose host introduces itself as those of 0.4.0 do. */
 async function startOutdated(cluster, minMembers) {
   await cluster.start('o', { minMembers, keyspaces: {} })
   const system = cluster.system('o')
@@ -24,6 +24,7 @@ async function startOutdated(cluster, minMembers) {
     release: 3,
     isStarting: false,
     broken: [],
+    leading: [],
     problem: null,
   }
   const host = actor(Host, () => ({ $introduce: () => ({ ...facts, version: null, map: null }), unhandled: () => {} }))

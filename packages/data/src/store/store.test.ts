@@ -1,4 +1,5 @@
 import { createSystem, InvalidOptionError, NameTakenError, protocol } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
@@ -9,6 +10,12 @@ import { StoreCluster } from '../testing/store-cluster.ts'
 const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
   const state = ctx.state({ count: 0 })
   return { add: () => ++state.count }
+})
+
+test('store refuses a disk in place of its options', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  t.throws(() => store(system, nodeDisk('unused')), { code: 'INVALID_OPTION', message: /store\(system, \{ disk \}\)/ })
 })
 
 test('keyspaces and entities use the disk of the store', async (t) => {

@@ -84,7 +84,8 @@ export class EntityCluster {
     }
     for (const name of new Set([...nodes, cluster.#sender])) cluster.world.add(name, run)
     await cluster.world.start()
-    await cluster.world.advance(nodes.length > 1 ? 4_000 : 1_000)
+    // A lone member creates no type in its first 3 s.
+    await cluster.world.advance(4_000)
     return cluster
   }
 

@@ -1,4 +1,4 @@
-import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
+import type { ActorSystem, Logger, Member } from '@troupe/core'
 import { bootstrapVotes } from '@troupe/core/hooks/internal'
 import { internalsOf, nodeOf } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
@@ -45,8 +45,6 @@ export class Bootstrap {
   readonly #reports = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
   /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
-  /** The uids of members whose version of Troupe does not support bootstrap votes. */
-  readonly #withoutVotes = new Set<string>()
   /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
   readonly #suspects = new Map<string, number>()
   /** The uids of the members at the last tick, including those that are down. */
@@ -221,19 +219,10 @@ export class Bootstrap {
 
   /** An in-memory keyspace has no files to check, so any member can promise. The id of a map is the uid of its proposer. */
   async #voteOf(uid: string, map: ShardMap | null): Promise<WitnessReport | null> {
-    const service = this.#withoutVotes.has(uid) ? null : this.#system.extension(bootstrapVotes).serviceOf(uid)
+    const service = this.#system.extension(bootstrapVotes).serviceOf(uid)
     if (service === null) return null
-    try {
-      const isGranted = await service.ask(
-        'pledge',
-        { topic: this.#keyspace.name, uid: map?.id ?? null },
-        WITNESS_TIMEOUT,
-      )
-      return { uid, objection: isGranted ? null : OTHER_PROPOSAL }
-    } catch (error) {
-      if (error instanceof AskError && error.reason === 'unhandled') this.#withoutVotes.add(uid)
-      throw error
-    }
+    const isGranted = await service.ask('pledge', { topic: this.#keyspace.name, uid: map?.id ?? null }, WITNESS_TIMEOUT)
+    return { uid, objection: isGranted ? null : OTHER_PROPOSAL }
   }
 
   /** Whether it is certain that no member holds data of the keyspace. */

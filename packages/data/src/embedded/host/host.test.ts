@@ -24,8 +24,10 @@ import {
   WriteRejectedError,
 } from '../../index.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
+import { replicationOf } from '../../keyspace/strategies.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../../testing/simulated.ts'
+import { Consensus } from '../replication/consensus.ts'
 
 slowTest(
   'a count stays exact while a node joins and each of the first ones stops in order, without a disk',
@@ -63,7 +65,7 @@ slowTest(
 
 slowTest('one node soon leads all shards of a small keyspace, and another one after its end', async (t) => {
   const leaders = new Map<string, string | null>()
-  const plain = new Majority()
+  const plain = new Consensus()
   const copy: Replication['copy'] = (options) => {
     const onLeader = (leader: string | null): void => {
       leaders.set(options.group, leader)
@@ -71,7 +73,7 @@ slowTest('one node soon leads all shards of a small keyspace, and another one af
     }
     return plain.copy({ ...options, onLeader })
   }
-  const replicate = Object.assign(new Majority(), { copy })
+  const replicate = Object.assign(new Consensus(), { copy })
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({ shards: 4, replicate }))
   const leading = (): string[] => [...new Set([...leaders.values()].map((id) => String(id).split('.')[0]!))]
   await during(on('a').put('n', 0, ASK))
@@ -590,7 +592,7 @@ test.serial(
     )
     while (system.findAll(group).length < 2) await new Promise((resolve) => setImmediate(resolve))
 
-    t.true(await new Synchronous().settle(system, 'shard', ['b']))
+    t.true(await replicationOf(new Synchronous()).settle(system, 'shard', ['b']))
   },
 )
 

@@ -39,7 +39,7 @@ async function cluster(names: string, options: EntitiesOptions = {}, seed = 1) {
     })
   for (const name of names) add(name)
   await world.start()
-  await world.advance(3_000)
+  await world.advance(names.length === 1 ? 5_000 : 3_000)
   const systemOfA = () => world.nodes.get('a')!.system
   return {
     world,

@@ -48,8 +48,7 @@ interface Cluster {
   run(seconds: number, cores: number, from?: string): Promise<string[]>
 }
 
-/** @param unmeasured the nodes that report no load, like those of preview 3 */
-async function cluster(options: EntitiesOptions, unmeasured: readonly string[] = []): Promise<Cluster> {
+async function cluster(options: EntitiesOptions): Promise<Cluster> {
   const world = new World({ seed: 1 })
   const joined = new Map<string, Entities<Worker>>()
   for (const name of NODES)
@@ -58,7 +57,7 @@ async function cluster(options: EntitiesOptions, unmeasured: readonly string[] =
       const clock = {
         now: () => node.runtime.clock.now(),
         wall: () => node.runtime.clock.wall(),
-        ...(!unmeasured.includes(name) && { busyMs: () => busyMs }),
+        busyMs: () => busyMs,
       }
       const membership = { minMembers: 2, foundAfterMs: 100 }
       const runtime = { ...node.runtime, clock }

@@ -1,4 +1,4 @@
-import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
+import { actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { logRetry, nodeOf, withLag } from '@troupe/core/internal'
 import type { Named } from '../../rows/errors.ts'
 import { hostProtocolId, refusalOf, type Storage, type StorageCheck } from '../../shards/storage.ts'
@@ -47,8 +47,6 @@ export async function checkStorageConflicts(lease: Lease, space: Contender): Pro
     try {
       judge(await peer.ask('$storage', own, { timeoutMs: withLag(peer, ANSWER_MS) }))
     } catch (error) {
-      if (error instanceof AskError && error.reason === 'unhandled')
-        return judge({ node: peer.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
       logRetry(system, error, { what: 'a node did not report which store it uses' })
       system.after(RETRY_MS, () => void (asked.has(peer.id) && ask(peer)))
     }

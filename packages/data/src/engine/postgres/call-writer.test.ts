@@ -75,25 +75,13 @@ slowTest('a payload that throws adds nothing, and leaves the transaction usable'
   t.deepEqual(await taken(), [])
 })
 
-slowTest('outside a transaction, only a client like that of pg commits, with one warning', async (t) => {
-  const warnings = []
-  const { emitWarning } = process
-  process.emitWarning = (_message, { code }) => void warnings.push(code)
-  t.teardown(() => Object.assign(process, { emitWarning }))
-  const ofRows = wrapped(pool, ({ rows }) => rows)
-
-  await t.throwsAsync(outbox(ofRows).add('mails', 1), OUTSIDE)
-  for (const each of [client, wrapped(pool)])
-    await t.throwsAsync(outbox(each, { requireTransaction: true }).add('mails', 1), OUTSIDE)
+slowTest('outside a transaction, a call commits only with requireTransaction: false', async (t) => {
+  const clients = [client, wrapped(pool), wrapped(pool, ({ rows }) => rows)]
+  for (const each of clients) await t.throwsAsync(outbox(each).add('mails', 1), OUTSIDE)
   t.deepEqual(await taken(), [])
 
-  for (const each of [client, ofRows]) await outbox(each, { requireTransaction: false }).add('mails', 1)
-  t.deepEqual([(await taken()).length, warnings], [2, []])
-
-  for (const each of [wrapped(pool), client]) {
-    await outbox(each).add('mails', 1)
-    t.deepEqual([(await taken()).length, warnings], [1, ['TROUPE_NO_TRANSACTION']])
-  }
+  for (const each of clients) await outbox(each, { requireTransaction: false }).add('mails', 1)
+  t.is((await taken()).length, 3)
 })
 
 slowTest('an outbox rejects calls after its transaction, and serves the next one', async (t) => {

@@ -91,9 +91,9 @@ test('with clientErrors: replied, a client gets what a handler has replied, and 
   t.like(await failureOf((await cluster.during(page.find(Desk))).ask('refuse')), poor)
 })
 
-test('without clientErrors, a WebSocket client gets the text of a thrown error', async (t) => {
+test('without clientErrors, a WebSocket client does not get the text of a thrown error', async (t) => {
   const { ask } = await setUp({})
-  t.true((await ask('a', 'leak')).message.includes(SECRET))
+  t.false((await ask('a', 'leak')).message.includes(SECRET))
 })
 
 test('a failure that a node of preview 3 has stored does not count as replied', (t) => {

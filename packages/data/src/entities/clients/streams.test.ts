@@ -1,6 +1,6 @@
 // [slow]
 // Tests of streams and presence, with real clients on virtual time.
-import { actor, protocol } from '@troupe/core'
+import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
@@ -409,40 +409,19 @@ slowTest('followers that join one after the other cause few evaluations [release
   t.true(followers.reduce((sum, { values }) => sum + values.length, 0) < 15_000, 'not 500,000')
 })
 
-// Pages of preview 2
-
-test('the long polls of a page of preview 2 get each change, and count as one follower (E15)', async (t) => {
-  const { cluster, heard, visit, advance, ask } = await setUp()
-  const gate = await cluster.during((await visit('old')).system.find(entitiesOf(Room)))
-  const values = []
-  let isFollowing = true
-  void (async () => {
-    for (let seen = null; isFollowing;) {
-      const shown = await gate.ask('follow', ['tea', 'raw', undefined, seen], { timeoutMs: 30_000 })
-      if (shown === null) continue
-      values.push(shown[1])
-      seen = shown[0]
-    }
-  })()
-  await advance(25_000)
-  await ask('set', { raw: [1] })
-  t.deepEqual([values, heard], [[[], [1]], ['+old']])
-  isFollowing = false
-  await advance(12_500)
-  t.deepEqual(heard, ['+old', '-old'])
+test('a follow without an inbox is refused', async (t) => {
+  const { cluster, visit } = await setUp()
+  const gate = await cluster.during((await visit('ada')).system.find(entitiesOf(Room)))
+  await t.throwsAsync(cluster.during(gate.ask('follow', ['tea', 'raw', undefined, null])), { message: /"inbox"/ })
 })
 
-test('a page follows by long poll through a server of preview 2, where its stream waits', async (t) => {
-  const Old = protocol('old')
-  const { cluster, visit, advance } = await setUp({ system: { expose: [entitiesOf(Old)], admit: undefined } })
-  const follow = (ctx, [, , , seen]) => (seen?.[0] === '2' ? ctx.reply() : seen ? [['2', 'b'], 2] : [['1', 'a'], 1])
-  const gate = entitiesOf(Old)
-  cluster.system.register(
-    gate,
-    cluster.system.spawn(actor(gate, (ctx) => ({ follow: (request) => follow(ctx, request) }))),
-  )
-  const room = entities((await visit('ada')).system, Old).get('tea')
-  const [follower, stream] = [collect(room.follow('raw')), collect(room.stream('lines'))]
+test('using ends a subscription, and removes its follower', async (t) => {
+  const { heard, visit, advance } = await setUp()
+  const room = entities((await visit('ada')).system, Room).get('tea')
+  {
+    using _ = room.follow('raw').subscribe(() => {})
+    await advance(500)
+  }
   await advance(500)
-  t.deepEqual([follower.values, stream.values, stream.error], [[1, 2], [], null])
+  t.deepEqual(heard, ['+ada', '-ada'])
 })

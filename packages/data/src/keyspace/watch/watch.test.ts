@@ -191,3 +191,17 @@ slowTest(
     for (const { seen } of watchers) t.deepEqual(seen, ['k=old', 'k=a', 'k=b', 'k=c'])
   },
 )
+
+test('using ends a watch', async (t) => {
+  const { world, on, during } = await withApp({ shards: 1 })
+  await during(on('a').put('first', 'x', ASK))
+  await world.advance(1_000)
+  const { seen, stop } = record(on('a'))
+  const put = (key: string) => during(on('b').put(key, 'x')).then(() => world.advance(1_000))
+  {
+    using _ = stop
+    await put('inside')
+  }
+  await put('after')
+  t.deepEqual(seen, ['inside=x'])
+})
