@@ -1,8 +1,9 @@
-/** A node of the tests of replica groups on real processes. It runs on this version and on 0.4.0. */
+/** A node of the tests of replica groups on real processes. It runs on this version and on the previous release. */
 import { nodeDisk } from '@troupe/core/node-disk'
 import { startNode } from '@troupe/server'
 import { type ReplicaGroupStatus, replicaGroup } from '@troupe/strategies/replication'
 import { serveCommands } from '@troupe/test-tools/commands'
+import { releaseOptions } from './release-options.ts'
 
 export interface Commands {
   /** Stores `count` rows of this size under the keys from `key` on. It may be repeated. */
@@ -29,7 +30,7 @@ function table() {
   }
 }
 
-const system = await startNode()
+const system = await startNode(releaseOptions)
 const group = replicaGroup(system, 'table', table, { disk: nodeDisk(`${process.env.DATA_FOLDER}-group`) })
 await serveCommands<Commands>({
   write(key, count, bytes) {

@@ -5,13 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { startProcesses } from '@troupe/server'
 import { commandRunner } from '@troupe/test-tools/commands'
+import { RELEASE } from '@troupe/test-tools/released-program'
 import test from 'ava'
 import { called } from '../../packages/cli/src/testing/called.ts'
 import type { Commands } from './group-node.ts'
 import { buildProgram, PATIENT_MS, until } from './processes.ts'
 
-/** 0.4.0, the first release with replica groups. */
-const FIRST_RELEASE = '9c5509b1'
 const run = commandRunner<Commands>()
 /** The address of each node's latest console, by name. */
 const consoles = new Map()
@@ -57,9 +56,9 @@ async function amidWrites(node, firstKey, work) {
   return { result: await ended, tookMs, ...figures }
 }
 
-test.serial('a group of 0.4.0 is updated, operated and rolled back, and loses no write', async (t) => {
+test.serial('a group of the previous release is updated, operated and rolled back, and loses no write', async (t) => {
   const { NEW, released } = await built
-  const OLD = await released(FIRST_RELEASE)
+  const OLD = await released(RELEASE)
   const cluster = await started(t, ['a', 'b', 'c', 'd'], OLD)
   const [a, b, c, d] = cluster.processes
   const file = join(cluster.folder, 'table.backup')
@@ -77,10 +76,6 @@ test.serial('a group of 0.4.0 is updated, operated and rolled back, and loses no
   }
 
   await deploy(NEW, [a, b])
-  t.regex(
-    (await troupe(a, 'delete-group', 'table', '--yes')).err,
-    /older release of Troupe on ., .; finish the rolling/,
-  )
   t.is((await troupe(a, 'backup', '--group', 'table', file)).status, 0)
   await deploy(NEW, [c, d])
   t.is((await troupe(a, 'backup', '--group', 'table', file)).status, 0)

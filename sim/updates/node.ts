@@ -1,4 +1,4 @@
-/** A node of the test of updates. It runs on this version and on the last two releases. */
+/** A node of the test of updates. It runs on this version and on earlier releases. */
 import { protocol } from '@troupe/core'
 import { entities, entity, keyspace, type StoreStatus, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
@@ -6,6 +6,7 @@ import { startNode } from '@troupe/server'
 import { serveCommands } from '@troupe/test-tools/commands'
 import { queue } from '@troupe/workflows'
 import pg from 'pg'
+import { releaseOptions } from './release-options.ts'
 
 interface List {
   add: (n: number) => void
@@ -27,7 +28,7 @@ const list = entity(protocol<List>('list'), (ctx) => {
   return { add: (n) => void state.numbers.push(n), read: () => [...state.numbers] }
 })
 
-const system = await startNode(pool === null ? {} : { engine: postgres(pool) })
+const system = await startNode({ ...releaseOptions, ...(pool !== null && { engine: postgres(pool) }) })
 const lists = entities(system, list, { shards: 3 })
 const rows = keyspace<number>(system, 'rows', { shards: 1 })
 const jobs = queue<number>(system, 'jobs', {

@@ -3,12 +3,12 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
-import { releasedProgram } from '@troupe/test-tools/released-program'
+import { RELEASE, releasedProgram } from '@troupe/test-tools/released-program'
 
 export const PATIENT_MS = 180_000
 
-/** The variable by which the launcher loads a version. */
-type Version = { readonly PROGRAM: string }
+/** The variables by which the launcher loads a version, and by which a program gets its `releaseOptions`. */
+type Version = { readonly PROGRAM: string; readonly DEFAULTS: string }
 
 export interface Build {
   readonly launcher: string
@@ -25,9 +25,12 @@ export async function buildProgram(file: string): Promise<Build> {
   writeFileSync(launcher, 'await import(process.env.PROGRAM)')
   const released = async (commit: string): Promise<Version> => {
     mkdirSync(join(folder, commit))
-    return { PROGRAM: await releasedProgram(file, join(folder, commit), commit) }
+    return {
+      PROGRAM: await releasedProgram(file, join(folder, commit), commit),
+      DEFAULTS: commit === RELEASE ? '0.5' : '',
+    }
   }
-  return { launcher, remove, released, NEW: { PROGRAM: path(file) } }
+  return { launcher, remove, released, NEW: { PROGRAM: path(file), DEFAULTS: '' } }
 }
 
 /** Repeats `read` until its result is as wanted. */

@@ -3,6 +3,7 @@ import { protocol } from '@troupe/core'
 import { entities, entity } from '@troupe/data'
 import { startServer } from '@troupe/server'
 import { serveCommands } from '@troupe/test-tools/commands'
+import { releaseOptions } from './release-options.ts'
 
 interface Counter {
   add: (n: number) => number
@@ -19,7 +20,7 @@ const counter = (name: string) =>
     return { add: (n) => (state.sum += n) }
   })
 
-const system = await startServer({ server: null, admit: () => null })
+const system = await startServer({ ...releaseOptions, server: null, admit: () => null })
 entities(system, counter('order'))
 const coupons = process.env.HAS_COUPONS === 'yes' ? entities(system, counter('coupon')) : null
 await serveCommands<Commands>({ add: (key, n) => coupons!.get(key).ask('add', n, { timeoutMs: 60_000 }) })

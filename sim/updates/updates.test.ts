@@ -11,8 +11,10 @@ import type { Commands } from './node.ts'
 import { buildProgram, PATIENT_MS, until } from './processes.ts'
 
 const NODE = fileURLToPath(new URL('node.ts', import.meta.url))
-/** The release before the previous one: 0.3.0. */
-const OUTDATED_RELEASE = '8ad03b66'
+/** The release before the previous one: 0.4.0. */
+const OUTDATED_RELEASE = '9c5509b1'
+/** 0.3.0. On PostgreSQL, nothing tells a node of 0.4.0 from one of 0.5.0. */
+const OUTDATED_ON_POSTGRES = '8ad03b66'
 const run = commandRunner<Commands>()
 
 let built = null
@@ -20,7 +22,11 @@ test.after.always(async () => (await built)?.remove())
 
 async function build() {
   const program = await buildProgram(NODE)
-  return { ...program, OLD: await program.released(RELEASE), OUTDATED: await program.released(OUTDATED_RELEASE) }
+  const outdated = {
+    disks: await program.released(OUTDATED_RELEASE),
+    postgres: await program.released(OUTDATED_ON_POSTGRES),
+  }
+  return { ...program, OLD: await program.released(RELEASE), outdated }
 }
 
 /** Writes the numbers from 0 on through all nodes in turn, each until it is acknowledged. */
@@ -57,7 +63,8 @@ function startLoad(nodes) {
 async function updateWithRollback(t, DATABASE_URL) {
   t.timeout(4 * PATIENT_MS)
   built ??= build()
-  const { launcher, OUTDATED, OLD, NEW } = await built
+  const { launcher, outdated, OLD, NEW } = await built
+  const OUTDATED = DATABASE_URL ? outdated.postgres : outdated.disks
   const options = { env: { ...OLD, DATABASE_URL }, execArgv: [], log: false, timeoutMs: PATIENT_MS }
   const cluster = await startProcesses(launcher, ['a', 'b', 'c'], options)
   t.teardown(() => cluster.stop())
@@ -76,7 +83,7 @@ async function updateWithRollback(t, DATABASE_URL) {
   for (const node of [a, b]) await replace(node, NEW)
   for (const node of [b, a]) await replace(node, OLD)
   for (const node of [a, b, c]) await replace(node, NEW)
-  t.like(await run(a, 'status'), { release: { name: '0.3', canRollBack: true, rollbackTo: '0.4' } })
+  t.like(await run(a, 'status'), { release: { name: '0.3', canRollBack: true, rollbackTo: '0.5' } })
   for (const node of [c, b, a]) await replace(node, OLD)
   for (const node of [a, b]) await replace(node, NEW)
   const numbers = await load.stop()
@@ -105,7 +112,8 @@ async function checkLists(t, node, numbers) {
 async function updateFromOutdated(t, DATABASE_URL) {
   t.timeout(4 * PATIENT_MS)
   built ??= build()
-  const { launcher, OUTDATED, NEW } = await built
+  const { launcher, outdated, NEW } = await built
+  const OUTDATED = DATABASE_URL ? outdated.postgres : outdated.disks
   const options = { env: { ...OUTDATED, DATABASE_URL }, execArgv: [], log: false, timeoutMs: PATIENT_MS }
   const cluster = await startProcesses(launcher, ['a', 'b', 'c'], options)
   t.teardown(() => cluster.stop())
@@ -117,7 +125,7 @@ async function updateFromOutdated(t, DATABASE_URL) {
 
   await c.kill('SIGTERM')
   await c.restart(NEW)
-  const advice = /before 0\.4\.0, .* or stop all nodes and start them with this version/
+  const advice = /before 0\.5\.0, .* or stop all nodes and start them with this version/
   await until(
     () => run(c, 'status'),
     ({ nodes }) => nodes.some(({ problem }) => advice.test(problem)),
@@ -138,7 +146,7 @@ slowTest(`on disks, ${TITLE}`, async (t) => {
   node.restart(OUTDATED).catch(() => {})
   await until(
     async () => updated.map(({ output }) => output).join(),
-    (output) => /before 0\.4\.0, .* is marked as down/.test(output),
+    (output) => /before 0\.5\.0, .* is marked as down/.test(output),
   )
   await node.kill()
   await losesNothing()
@@ -153,7 +161,7 @@ else {
     await node.restart(OUTDATED)
     await until(
       () => run(updated[0], 'status'),
-      ({ nodes }) => nodes.some(({ problem }) => /before 0\.4\.0/.test(problem)),
+      ({ nodes }) => nodes.some(({ problem }) => /before 0\.5\.0/.test(problem)),
     )
     await node.kill()
     await losesNothing()
