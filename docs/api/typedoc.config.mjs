@@ -1,8 +1,7 @@
 // `npm run docs:api` writes the API reference into dist/ as Markdown, one page for each entry point. The site includes these pages.
 // This folder has a TypeScript of its own, as typedoc cannot use version 7.
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
-import { join, posix } from 'node:path'
+import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Converter, normalizePath, ReflectionKind, Renderer } from 'typedoc'
 import { entryPoints } from '../../scripts/manual/manual.mjs'
@@ -32,7 +31,7 @@ export default {
   preservedTypeAnnotationTags: ['@throws'],
   groupOrder: ['Functions', 'Variables', 'Classes', 'Interfaces', 'Type Aliases', 'Constructors', 'Properties', '*'],
 
-  plugin: ['typedoc-plugin-markdown', nameModules, omitBrands, nameThrownErrors, finishPages, listFormerPages],
+  plugin: ['typedoc-plugin-markdown', nameModules, omitBrands, nameThrownErrors, finishPages],
   router: 'module',
   entryFileName: 'index',
   hidePageHeader: true,
@@ -139,30 +138,4 @@ function condensed(contents) {
 /** Rewrites the links of a text of docs/ for a page of the reference, which lies in api/ on the site. */
 function relinked(text, page) {
   return text.replaceAll('](', `](${posix.relative(posix.dirname(`/api/${page}`), '/')}/`)
-}
-
-/** Release 0.1.0 has an HTML page for each name. `moved.json` maps those addresses to the current ones, for the site's redirects. */
-function listFormerPages(app) {
-  const folders = new Map([
-    [ReflectionKind.Class, 'classes'],
-    [ReflectionKind.Function, 'functions'],
-    [ReflectionKind.Interface, 'interfaces'],
-    [ReflectionKind.TypeAlias, 'types'],
-    [ReflectionKind.Variable, 'variables'],
-  ])
-  app.renderer.on(Renderer.EVENT_END, ({ project, outputDirectory }) => {
-    const { router } = app.renderer
-    const moved = { 'modules.html': 'index.md', 'hierarchy.html': 'index.md' }
-    for (const module of project.children) {
-      const prefix = module.name.replaceAll('/', '_')
-      moved[`modules/${prefix}.html`] = router.getFullUrl(module)
-      for (const child of module.children ?? []) {
-        const target = child.isReference() ? child.getTargetReflectionDeep() : child
-        // A protocol is an interface and a variable of one name.
-        for (const each of target.parent.children.filter(({ name }) => name === target.name))
-          moved[`${folders.get(each.kind) ?? 'modules'}/${prefix}.${child.name}.html`] = router.getFullUrl(each)
-      }
-    }
-    writeFileSync(join(outputDirectory, 'moved.json'), JSON.stringify(moved))
-  })
 }

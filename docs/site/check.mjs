@@ -19,16 +19,6 @@ const SEARCHES = {
   Prisma: '/guides/transactions.html',
   PeakEwmaOptions: '/api/troupe/strategies/balancing.html',
 }
-/** Former addresses, each with its successor. */
-const REDIRECTS = {
-  '/#entity-guides': '/contents.html#entity-guides',
-  '/tutorial.html#add-an-alarm': '/tutorial-entities.html#add-an-alarm',
-  '/getting-started.html#two-nodes': '/tutorial.html#add-a-second-process',
-  '/operations.html#changing-a-cluster': '/operate/nodes.html',
-  '/data.html#keyv': '/keyspaces.html#keyv',
-  '/api/modules/troupe_data.html': '/api/troupe/data.html',
-  '/api/functions/troupe.createSystem.html': '/api/troupe.html#createsystem',
-}
 
 const site = fileURLToPath(new URL('.', import.meta.url))
 const dist = join(site, 'dist')
@@ -39,7 +29,6 @@ const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] }
 try {
   await check('the home page fits one screen', { viewport: DESKTOP }, homeFaults)
   await check('searches lead first to their pages', { viewport: DESKTOP }, searchFaults)
-  await check('former addresses lead to their successors', { viewport: DESKTOP }, redirectFaults)
   // The pages are complete without scripts, which would take most of the time.
   await check('no page scrolls sideways on a phone', { viewport: PHONE, javaScriptEnabled: false }, widthFaults)
 } finally {
@@ -76,17 +65,6 @@ async function* searchFaults(tab) {
     await tab.locator('.search-input').fill(words)
     const found = await first.getAttribute('href')
     if (found.split('#')[0] !== expected) yield `"${words}" leads to ${found}, not to ${expected}`
-  }
-}
-
-async function* redirectFaults(tab) {
-  for (const [from, to] of Object.entries(REDIRECTS)) {
-    await tab.goto(from, { waitUntil: 'commit' })
-    try {
-      await tab.waitForURL(to)
-    } catch {
-      yield `${from} leads to ${tab.url()}, not to ${to}`
-    }
   }
 }
 

@@ -1,7 +1,8 @@
 // `npm run prepare`, which npm runs by itself before it packs this folder or installs it from git: builds the package
 // `troupe` into dist/, all packages and the demonstration in one. In the copy that npm builds, only the root's
 // dependencies are installed, and no link leads from one package to the next. So nothing is type-checked here.
-// Imports of `@troupe/` are rewritten to `troupe/`. A test keeps the root's `exports` and `dependencies` in sync with the packages.
+// Imports of `@troupe/` are rewritten to `troupe/`. Those of internal entries become the private `imports` of the root.
+// A test keeps its `exports`, `imports` and `dependencies` in sync with the packages.
 import { spawnSync } from 'node:child_process'
 import {
   chmodSync,
@@ -30,21 +31,18 @@ const FOLDERS = new Map(
 )
 /** These have no bundles, because they find their programs and pages by relative paths. They import the bundles of the others. */
 const PROGRAMS = ['files', 'cli']
-/** Scripts of users may start the programs at their paths of 0.2.0 and 0.3.0. */
-const FORMER_PROGRAMS = new Map([
-  ['demo/command.js', "import '../cli/command.js'"],
-  ['demo/main.js', "import '../cli/demo/main.js'"],
-  ['files/command.js', "import '../cli/command.js'"],
-  ['files/main.js', "import '../cli/demo/main.js'"],
-  ['files/cli.js', "process.argv.splice(2, 0, 'files')\nawait import('../cli/command.js')"],
-])
 /** The gateway reads its page from a copy of this. */
 const FOLDER_PAGE = join('packages', 'files', 'src', 'gateway', 'page')
 const CONSOLE_PAGE = join('packages', 'console', 'page')
 /** Projects begin as copies of these. */
 const TEMPLATES = join('packages', 'cli', 'templates')
 
-const { bin, devDependencies, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const { bin, devDependencies, exports, imports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+/** The public and the internal entries, by their path below `troupe`. Only the public ones have `types`. */
+const allEntries = {
+  ...exports,
+  ...Object.fromEntries(Object.entries(imports).map(([name, target]) => [name.replace('#', './'), target])),
+}
 // `npm install ../troupe` links a checkout in which nothing may be installed yet.
 if (!Object.keys(devDependencies).every((name) => existsSync(join(root, 'node_modules', name))))
   await import('../bootstrap.mjs')
@@ -64,19 +62,16 @@ async function build() {
   try {
     compile(entries(), staging)
     const modules = join(staging, 'modules')
-    for (const [folder, name] of FOLDERS) place(join(staging, folder), join(modules, name))
+    for (const [folder, name] of FOLDERS) place(join(staging, folder), join(modules, name), PROGRAMS.includes(name))
     embedConsole(join(modules, 'console'))
 
     // The program is removed first and written last, because an interrupted build must not look complete.
     rmSync(program, { force: true })
     for (const name of readdirSync(dist)) if (!name.startsWith('.')) rmSync(join(dist, name), { recursive: true })
-    await bundlePackage(exports, modules, dist)
+    await bundlePackage(allEntries, modules, dist)
     cpSync(join(root, TEMPLATES), join(dist, 'templates'), { recursive: true })
     const withoutTypes = { recursive: true, filter: (file) => !/\.ts$|tsconfig\.json$/.test(file) }
     cpSync(join(root, FOLDER_PAGE), join(dist, 'files', 'gateway', 'page'), withoutTypes)
-    mkdirSync(join(dist, 'demo'))
-    for (const [name, code] of FORMER_PROGRAMS)
-      writeFileSync(join(dist, name), `#!/usr/bin/env node\n${code}\n`, { mode: 0o755 })
     for (const name of PROGRAMS) cpSync(join(modules, name), join(dist, name), withoutTypes)
     chmodSync(program, 0o755)
   } finally {
@@ -104,7 +99,7 @@ function lastChangeMs() {
 
 /** Files that users import or run, and programs that these start. tsc also compiles their imports. */
 function entries() {
-  const modules = Object.values(exports).flatMap((entry) => entry['@troupe/source'] ?? [])
+  const modules = Object.values(allEntries).flatMap((entry) => entry['@troupe/source'] ?? [])
   const programs = [
     ...['command', 'demo/main', 'demo/node-process'].map((name) => `packages/cli/src/${name}.ts`),
     'packages/cli/src/simulation/run-scenario.ts',
@@ -130,15 +125,18 @@ function compile(files, staging) {
   if (status !== 0) throw new Error(`tsc failed with status ${status}`)
 }
 
-function place(from, to) {
+function place(from, to, isProgram) {
   for (const file of readdirSync(from, { recursive: true })) {
     if (!/\.(js|d\.ts)$/.test(file)) continue
     const target = join(to, file)
     mkdirSync(dirname(target), { recursive: true })
     const text = renamed(readFileSync(join(from, file), 'utf8'))
     for (const [, entry] of text.matchAll(/(?:from|import) ?\(?['"]troupe(\/[^'"]*)['"]/g))
-      if (!(`.${entry}` in exports)) throw new Error(`${target} imports troupe${entry}, which is not in "exports"`)
-    writeFileSync(target, file.endsWith('.js') ? compact(text) : text)
+      if (!(`.${entry}` in allEntries))
+        throw new Error(`${target} imports troupe${entry}, which is in neither "exports" nor "imports"`)
+    // Bundles need no such name, because they import each other by their paths.
+    const code = isProgram ? text.replaceAll(/(?<=['"])troupe\/(?=[\w/-]*internal['"])/g, '#') : text
+    writeFileSync(target, file.endsWith('.js') ? compact(code) : text)
   }
 }
 

@@ -56,9 +56,10 @@ export function commitPackage(tarball, repository, branch, from) {
 
 /** Removes the scripts and the source conditions from a manifest, because the built package has no sources. */
 export function builtManifest(text) {
-  const { scripts, devDependencies, packageManager, exports, ...manifest } = JSON.parse(text)
-  const entries = Object.entries(exports).map(([entry, { '@troupe/source': _, ...built }]) => [entry, built])
-  return `${JSON.stringify({ ...manifest, exports: Object.fromEntries(entries) }, null, 2)}\n`
+  const { scripts, devDependencies, packageManager, exports, imports, ...manifest } = JSON.parse(text)
+  const built = (entries) =>
+    Object.fromEntries(Object.entries(entries).map(([entry, { '@troupe/source': _, ...target }]) => [entry, target]))
+  return `${JSON.stringify({ ...manifest, exports: built(exports), imports: built(imports) }, null, 2)}\n`
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

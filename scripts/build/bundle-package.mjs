@@ -20,7 +20,7 @@ const LARGE_FILE = 120_000
 const OUTPUT = { generatedCode: 'es2015', hoistTransitiveImports: false, minifyInternalExports: false }
 
 /**
- * @param exports of package.json
+ * @param exports of package.json, with its internal entries
  * @param from the modules, in a folder for each package
  */
 export async function bundlePackage(exports, from, dist) {
@@ -39,7 +39,7 @@ async function bundleCode(exports, from, dist) {
     .map(([name, target]) => ({ name, module: inDist(target.default), forNode: inDist(target.node) }))
   const modules = entries.map(({ module }) => module)
   const pathOf = (id) => relative(from, id).replaceAll(sep, '/')
-  const bundle = await read(modules, from, [selfImports(exports, 'default', from)])
+  const bundle = await read(modules, from, [selfImports(exports, '.js', from)])
   const graph = await importGraph(bundle, pathOf)
   const write = (roots, folder, entryFileNames) => {
     // Rollup itself places the modules that share a file with an entry point.
@@ -61,12 +61,14 @@ async function bundleCode(exports, from, dist) {
 
 /** Writes the declarations that the entry points reach, with their comments. The entry points share files, so each class is one type. */
 async function bundleTypes(exports, from, dist, graph) {
-  const files = Object.values(exports).map(({ types }) => inDist(types))
-  const plugins = [selfImports(exports, 'types', from), dts({ respectExternal: true }), typeOnlyExports(graph)]
+  const files = Object.values(exports).flatMap(({ types }) => (types === undefined ? [] : inDist(types)))
+  const plugins = [selfImports(exports, '.d.ts', from), dts({ respectExternal: true }), typeOnlyExports(graph)]
   const bundle = await read(files, from, plugins)
   await bundle.write({
     ...OUTPUT,
     dir: dist,
+    // For `await using`, in a project whose `lib` is older.
+    banner: '/// <reference lib="esnext.disposable" />',
     entryFileNames: '[name]',
     chunkFileNames: ({ name }) => `types/${posix.basename(name, '.d')}-[hash].d.ts`,
   })
@@ -90,10 +92,11 @@ function read(files, from, plugins) {
 }
 
 /** Resolves imports of `troupe`. Left to Node, they would lead from one form to the other, and a program would get each class twice. */
-function selfImports(exports, condition, from) {
+function selfImports(exports, extension, from) {
+  const fileOf = (entry) => inDist(exports[entry].default).replace(/\.js$/, extension)
   return {
     name: 'self-imports',
-    resolveId: (id) => (entryOf(id) === null ? null : join(from, inDist(exports[entryOf(id)][condition]))),
+    resolveId: (id) => (entryOf(id) === null ? null : join(from, fileOf(entryOf(id)))),
   }
 }
 

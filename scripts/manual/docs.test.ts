@@ -9,14 +9,13 @@ import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
 import { codeOf, projectOf, QUOTING_PAGES, SENTRY_GUIDE, TEACHING_PAGES } from '@troupe/test-tools/page-code'
 import { printed } from '@troupe/test-tools/printed'
-import { RELEASE } from '@troupe/test-tools/released-program'
 import { isSlow, slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
 import { explain } from '../../packages/console/src/manual.ts'
 import { checkMembershipOptions } from '../../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../../packages/core/src/system-options.ts'
 import { examplePages, exampleTables } from './example-pages.mjs'
-import { anchorOf, contents, entryPoints, movedPages, movedSections } from './manual.mjs'
+import { anchorOf, contents, entryPoints } from './manual.mjs'
 
 const root = resolve(import.meta.dirname, '../..')
 const folders = ['packages', 'examples'].flatMap((parent) => foldersIn(join(root, parent)))
@@ -51,15 +50,14 @@ test('the manual links no file outside of docs/, which the site and the package 
 
 test('docs/README.md lists each page of the manual once', (t) => {
   const listed = contents().flatMap((section) => section.pages.map(({ path }) => join(manual, path)))
-  const moved = movedPages().map(({ path }) => join(manual, path))
-  t.deepEqual([join(manual, 'README.md'), ...listed, ...moved].sort(), manualPages.toSorted())
+  t.deepEqual([join(manual, 'README.md'), ...listed].sort(), manualPages.toSorted())
 })
 
 test('docs/reference.md lists each public entry point once, which gives it a page in the API reference', (t) => {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const names = Object.keys(exports).map((entry) => `troupe${entry.slice(1)}`)
   const listed = entryPoints().flatMap(({ entries }) => entries.map(({ name }) => name))
-  t.deepEqual(listed.sort(), names.filter((name) => !name.endsWith('/internal')).sort())
+  t.deepEqual(listed.sort(), names.sort())
 })
 
 test('the page of each example has a summary, a command and a link into the manual', (t) => {
@@ -86,7 +84,7 @@ test('the examples import Troupe as users do', (t) => {
         ? readdirSync(path, { recursive: true, encoding: 'utf8' }).map((file) => join(path, file))
         : [path],
     )
-    .filter((file) => /(?<!\.test|\.browser)\.tsx?$/.test(file))
+    .filter((file) => /(?<!\.test|\.browser|page.behaviour)\.tsx?$/.test(file))
   t.true(files.length > 50)
   t.deepEqual(
     files.filter((file) => readFileSync(file, 'utf8').includes("from '@troupe/")),
@@ -100,40 +98,6 @@ function git(...args: string[]): string {
 }
 
 const historyTest = existsSync(join(root, '.git')) ? test : test.skip
-
-historyTest('each page and section of a released manual still leads somewhere', (t) => {
-  const previews = readFileSync(join(manual, 'upgrading-older.md'), 'utf8').match(/(?<=^\| \d \| )\w+/gm)!
-  const releases = [RELEASE, '8ad03b66', '438be059']
-  const addresses = [
-    ...[...releases, ...previews].flatMap(
-      (commit) => git('ls-tree', '-r', '--name-only', commit, 'docs').match(/^docs\/(?!decisions\/).+\.md$/gm)!,
-    ),
-    ...releases.flatMap((commit) => sectionsAt(commit, 'docs/*.md')),
-    ...previews.flatMap((commit) => sectionsAt(commit, 'docs/operations.md')),
-  ]
-
-  t.true(addresses.length > 400)
-  t.deepEqual(
-    addresses.filter((address) => !leadsSomewhere(join(root, 'README.md'), address)),
-    [],
-    'Leave a page like docs/scale.md, or an <a id="…"></a> beside a link to the new place.',
-  )
-})
-
-/** @returns addresses such as `docs/data.md#large-values`. A page's title needs none, because a browser shows the top anyway. */
-function sectionsAt(commit: string, files: string): string[] {
-  const headings = git('grep', '-E', '^##+ ', commit, '--', files).matchAll(/^\w+:(.+?):#+ (.+)$/gm)
-  return [...headings].map(([, page, heading]) => `${page}#${anchorOf(heading!)}`)
-}
-
-test('the site can redirect each former section of docs/operations.md, and no page links one', (t) => {
-  const redirected = movedSections('operations.md').map(({ anchor }) => anchor)
-  t.deepEqual(['operations', ...redirected], headingsOf(join(manual, 'operations.md')))
-  t.deepEqual(
-    pages.filter((page) => linksOf(page).some((link) => link.includes('operations.md#'))),
-    [],
-  )
-})
 
 test('troupe explain has a text for each code, whose links lead into the manual', (t) => {
   const errors = join(manual, 'errors.md')
@@ -160,14 +124,14 @@ test('Troubleshooting has an entry and a row for each kind of fault, and for no 
   t.deepEqual(page.match(/(?<=\| \[`)[a-z-]+(?=`\]\(#)/g)!.sort(), kinds.sort())
 })
 
-historyTest('only Upgrading and the table of formats name commits', (t) => {
+historyTest('only the table of formats names commits', (t) => {
   const commits = new Set(git('rev-list', 'HEAD').match(/^.{7}/gm))
-  const lines = git('grep', '-InE', '[0-9a-f]{7}', '--', '.', ':!docs/upgrading*.md', ':!*lock*').split('\n')
+  const lines = git('grep', '-InE', '[0-9a-f]{7}', '--', '.', ':!*lock*').split('\n')
   const naming = lines
     .filter((line) => !/^docs\/formats\.md:\d+:\|.* \| [0-9a-f]+ \|$/.test(line))
     .filter((line) => {
-      // A string without spaces is a value of a program, and an anchor is a released address.
-      const words = line.replace(/'[\w=+-]+'|<a id="[^"]+">/g, '').match(/\b(?=\d*[a-f])[0-9a-f]{7,40}\b/g) ?? []
+      // A string without spaces is a value of a program.
+      const words = line.replace(/'[\w=+-]+'/g, '').match(/\b(?=\d*[a-f])[0-9a-f]{7,40}\b/g) ?? []
       return words.some((word) => commits.has(word.slice(0, 7)))
     })
   t.deepEqual(naming, [], 'Name the release, such as 0.1.0 or preview 2.')
@@ -210,42 +174,6 @@ for (const [page, project] of QUOTING_PAGES) {
   })
 }
 
-test('every program of the manual creates its systems with the newest defaults', (t) => {
-  const newest = /defaults: '[\d.]+'/.exec(readFileSync(join(manual, 'defaults.md'), 'utf8'))![0]
-  const calls = [join(root, 'README.md'), ...manualPages]
-    // These quote projects, which have their own test.
-    .filter((page) => !QUOTING_PAGES.has(relative(root, page).replaceAll('\\', '/')))
-    .flatMap((page) => systemCallsOf(page).map((call) => `${relative(root, page)}: ${call}`))
-
-  t.true(calls.length > 100)
-  t.deepEqual(
-    calls.filter((call) => !call.includes(newest)),
-    [],
-  )
-})
-
-/** @returns each call that creates a system in the code of a page, with its arguments */
-function systemCallsOf(page: string): string[] {
-  const blocks = readFileSync(page, 'utf8').match(/^```(?:tsx?|js|typescript)\n.*?^```$/gms) ?? []
-  // The system of a browser has no such option.
-  const programs = blocks.filter((code) => !code.includes("import { createSystem } from 'troupe/client'"))
-  return programs.flatMap((code) =>
-    [...code.matchAll(/\b(?:createSystem|startNode|startServer|behave)\(/g)].map(({ index }) =>
-      untilClosed(code.slice(index)),
-    ),
-  )
-}
-
-/** @returns the code up to the parenthesis that closes its first one */
-function untilClosed(code: string): string {
-  let depth = 0
-  for (const { 0: bracket, index } of code.matchAll(/[()]/g)) {
-    depth += bracket === '(' ? 1 : -1
-    if (depth === 0) return code.slice(0, index + 1)
-  }
-  return code
-}
-
 function foldersIn(parent: string): string[] {
   return readdirSync(parent)
     .filter((name) => !name.startsWith('.') && name !== 'node_modules')
@@ -266,10 +194,9 @@ function leadsSomewhere(page: string, link: string): boolean {
   return heading === undefined || !file.endsWith('.md') || headingsOf(file).includes(heading)
 }
 
-/** @returns the anchors of the page's headings, and those that it keeps for former ones */
+/** @returns the anchors of the page's headings */
 function headingsOf(page: string): string[] {
-  const matches = proseOf(page).matchAll(/^#+ (.+)$|<a id="([^"]+)">/gm)
-  return [...matches].map(([, heading, id]) => id ?? anchorOf(heading!))
+  return [...proseOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => anchorOf(heading!))
 }
 
 /** @returns the text of a page, without its code blocks */
@@ -387,9 +314,7 @@ const programPages = [
   'docs/files.md',
   'docs/building-blocks.md',
   'docs/raft.md',
-  'docs/superseded.md',
   'docs/operate/groups.md',
-  'docs/defaults.md',
   'docs/overload.md',
   'packages/core/README.md',
   'packages/transport-memory/README.md',

@@ -1,6 +1,5 @@
 // The contents of the manual. docs/README.md is their only source: the site's sidebar and llms.txt are made from it.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { posix } from 'node:path'
 
 const root = new URL('../..', import.meta.url)
 const read = (file) => readFileSync(new URL(file, root), 'utf8').replaceAll('\r\n', '\n')
@@ -50,40 +49,6 @@ export function examples() {
     return !name.startsWith('.') && existsSync(new URL(main, root)) ? [[name, main]] : []
   })
   return new Map(found.sort())
-}
-
-/** @returns for each page that only says where it has moved, its path in docs/ and the link to its successor */
-export function movedPages() {
-  const paths = ['', 'concepts/', 'guides/', 'operate/'].flatMap((folder) =>
-    readdirSync(new URL(`docs/${folder}`, root)).map((name) => `${folder}${name}`),
-  )
-  return paths
-    .filter((path) => path.endsWith('.md'))
-    .flatMap((path) => {
-      const link = /^# Moved\n\n.*This page has moved to \[.+\]\((.+)\)\.\n$/.exec(read(`docs/${path}`))?.[1]
-      return link === undefined ? [] : [{ path, link }]
-    })
-}
-
-/**
- * Former sections stand in items of a list. If an item links a page that has a section's anchor, that section is its successor.
- *
- * @returns for each former section of a page, its anchor and the link to its successor
- */
-export function movedSections(path) {
-  const items = read(`docs/${path}`).matchAll(/^- ((?:<a id="[^"]+"><\/a>)+)\[.+\]\((.+)\)$/gm)
-  return [...items].flatMap(([, tags, link]) => {
-    const kept = link.includes('#') ? [] : anchorsOf(posix.join(posix.dirname(path), link))
-    return tags
-      .match(/(?<=id=")[^"]+/g)
-      .map((anchor) => ({ anchor, link: kept.includes(anchor) ? `${link}#${anchor}` : link }))
-  })
-}
-
-/** @returns the anchors of the sections of a page in docs/, and those that it keeps for former ones */
-export function anchorsOf(path) {
-  const matches = read(`docs/${path}`).matchAll(/^##+ (.+)$|<a id="([^"]+)">/gm)
-  return [...matches].map(([, heading, id]) => id ?? anchorOf(heading))
 }
 
 /** The anchor of a heading, as GitHub makes it. */

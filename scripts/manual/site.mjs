@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { examplePages, examplesIndex } from './example-pages.mjs'
-import { contents, llmsTxt, movedPages } from './manual.mjs'
+import { contents, llmsTxt } from './manual.mjs'
 
 const root = resolve(import.meta.dirname, '../..')
 const docs = join(root, 'docs')
@@ -18,10 +18,8 @@ if (!isInstalled()) run('npm ci --ignore-scripts --no-audit --no-fund')
 writePages()
 run('node ../api/node_modules/typedoc/bin/typedoc --options ../api --out pages/api --logLevel Warn')
 run('node node_modules/vitepress/bin/vitepress.js build')
-writeApiRedirects()
 // Language models read the Markdown.
-for (const { path } of [...contents().flatMap((section) => section.pages), ...movedPages()])
-  cpSync(join(docs, path), join(dist, path))
+for (const { path } of contents().flatMap((section) => section.pages)) cpSync(join(docs, path), join(dist, path))
 writeFileSync(join(dist, 'llms.txt'), llmsTxt(''))
 
 const faults = linkFaults()
@@ -47,15 +45,6 @@ function writePages() {
   write(join(pages, 'index.md'), home.split('<!-- The first program of README.md -->').join(program))
   write(join(pages, 'examples', 'index.md'), examplesIndex())
   for (const { name, text } of examplePages()) write(join(pages, 'examples', `${name}.md`), text)
-}
-
-function writeApiRedirects() {
-  const moved = JSON.parse(readFileSync(join(pages, 'api', 'moved.json'), 'utf8'))
-  for (const [from, to] of Object.entries(moved)) {
-    const link = `/api/${to.replace(/\.md(?=#|$)/, '.html')}`
-    const html = `<!doctype html><meta http-equiv="refresh" content="0; url=${link}"><a href="${link}">This page has moved.</a>\n`
-    write(join(dist, 'api', from), html)
-  }
 }
 
 /** The tests check the links of the Markdown. This checks the generated links, and that a page loads nothing from another host. */

@@ -171,7 +171,8 @@ test('all packages share one version, the root among them', (t) => {
 })
 
 test('the package troupe has each entry, dependency and optional peer of its packages', (t) => {
-  const { exports, dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = manifestOf('.')
+  const { exports, imports, dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } =
+    manifestOf('.')
   const manifests = packages.map(manifestOf)
   const entries = packages.flatMap((folder) => {
     const name = folder.slice('packages/'.length)
@@ -196,7 +197,14 @@ test('the package troupe has each entry, dependency and optional peer of its pac
   })
   const outside = manifests.flatMap((manifest) => Object.entries(manifest.dependencies))
 
-  t.deepEqual(exports, Object.fromEntries(entries))
+  const isInternal = ([entry]) => entry.endsWith('/internal')
+  t.deepEqual(exports, Object.fromEntries(entries.filter((one) => !isInternal(one))))
+  t.deepEqual(
+    imports,
+    Object.fromEntries(
+      entries.filter(isInternal).map(([entry, { types: _, ...code }]) => [entry.replace('./', '#'), code]),
+    ),
+  )
   t.deepEqual(dependencies, Object.fromEntries(outside.filter(([name]) => !name.startsWith('@troupe/'))))
   t.deepEqual(optionalDependencies, Object.assign({}, ...manifests.map((manifest) => manifest.optionalDependencies)))
   // A peer of one package needs no entry if another package installs it.

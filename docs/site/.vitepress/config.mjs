@@ -2,14 +2,7 @@
 // the package.
 import { defineConfig } from 'vitepress'
 import { examplePages } from '../../../scripts/manual/example-pages.mjs'
-import {
-  anchorOf,
-  anchorsOf,
-  contents,
-  entryPoints,
-  movedPages,
-  movedSections,
-} from '../../../scripts/manual/manual.mjs'
+import { anchorOf, contents, entryPoints } from '../../../scripts/manual/manual.mjs'
 
 const sections = contents()
 const linkTo = (path) => `/${path.replace(/\.md$/, '')}`
@@ -24,7 +17,6 @@ export default defineConfig({
   metaChunk: true,
   // Without an icon, browsers ask for /favicon.ico.
   head: [['link', { rel: 'icon', href: 'data:,' }]],
-  transformHead: ({ pageData }) => redirectsOf(pageData.filePath),
   transformPageData(page) {
     if (page.filePath.startsWith('api/')) page.frontmatter.pageClass = 'api'
     // Their sources need the width more than their few headings do.
@@ -87,7 +79,7 @@ function apiSidebar() {
 /** The search has only the exported names of the API reference, and leaves out the pages that only list others. */
 function searchedHtml(source, env, markdown) {
   const path = env.relativePath
-  if (/^(contents|operations|(api\/)?index)\.md$/.test(path) || source.startsWith('# Moved\n')) return ''
+  if (/^(contents|(api\/)?index)\.md$/.test(path)) return ''
   if (!path.startsWith('api/')) return markdown.render(source, env)
   const [own] = source.split(/^## References$/m)
   // The index skips a heading without a text.
@@ -99,31 +91,6 @@ function searchedHtml(source, env, markdown) {
 function weightInSearch(address) {
   if (/^\/(api|examples)\//.test(address)) return 0.3
   return /^\/(guides|operate)\//.test(address) ? 1.5 : 1
-}
-
-/** Sends the reader of a moved page or section to its successor. The Markdown has a link in that place. */
-function redirectsOf(path) {
-  const onSite = (link) => link.replace('.md', '.html')
-  const moved = movedPages().find((page) => page.path === path)
-  if (moved !== undefined) return [['meta', { 'http-equiv': 'refresh', content: `0; url=${onSite(moved.link)}` }]]
-  const targets = formerSections(path).map(({ anchor, link }) => [`#${anchor}`, onSite(link)])
-  if (targets.length === 0) return []
-  return [
-    [
-      'script',
-      {},
-      `{ const to = new Map(${JSON.stringify(targets)}).get(location.hash); if (to) location.replace(to) }`,
-    ],
-  ]
-}
-
-function formerSections(path) {
-  // The contents had the address of the home page.
-  if (path === 'index.md')
-    return anchorsOf('README.md')
-      .filter((anchor) => !anchorsOf('site/home.md').includes(anchor))
-      .map((anchor) => ({ anchor, link: `contents.md#${anchor}` }))
-  return sections.some(({ pages }) => pages.some((page) => page.path === path)) ? movedSections(path) : []
 }
 
 function linkReadmeAsContents(markdown) {

@@ -34,7 +34,7 @@ let rows = []
 export function actorsPage(view, query, draw) {
   const { nodes } = view
   // A node has another uid after a restart.
-  const isGone = ![...nodes, ...(view.silent ?? [])].some(({ uid }) => uid === query.get('node'))
+  const isGone = ![...nodes, ...view.silent].some(({ uid }) => uid === query.get('node'))
   const node = isGone ? null : query.get('node')
   const sort = SORTS.find(([key]) => key === query.get('sort'))?.[0] ?? 'load'
   /** @type {Row[]} */

@@ -123,7 +123,7 @@ function figures(view, spots) {
 }
 
 /** Members of the cluster and nodes that describe themselves, around a circle. @param {ClusterView} view @returns {Spot[]} */
-function place({ nodes, self, silent = [] }) {
+function place({ nodes, self, silent }) {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
   const reports = new Map(nodes.map((node) => [node.uid, node]))
   const known = members.filter(
@@ -205,8 +205,8 @@ function row({ uid, name, state, report, isSilent }) {
     report === undefined
       ? html`<td colspan="8" class="dim">${state === 'up' && !isSilent ? 'no console' : 'no answer'}</td>`
       : html`
-          <td>${report.uptimeMs === undefined ? '–' : duration(report.uptimeMs)}</td>
-          <td>${report.version ?? '–'} <span class="dim">${report.runtime}</span></td>
+          <td>${duration(report.uptimeMs)}</td>
+          <td>${report.version} <span class="dim">${report.runtime}</span></td>
           <td>${percent(report.process.cpu)}</td>
           <td>${duration(report.process.delayMs)}</td>
           <td>${size(report.process.memoryBytes)}</td>

@@ -81,7 +81,7 @@ export function entitiesPage(view, query, draw) {
 }
 
 /** @param {string} name @param {string | null} chosen @param {ClusterView} view */
-function found(name, chosen, { nodes, silent = [] }) {
+function found(name, chosen, { nodes, silent }) {
   const { answer, prefix } = list
   if (answer === null) return html`<p class="dim">Loading…</p>`
   if ('error' in answer) return html`<p class="error">${answer.error}</p>`

@@ -2,7 +2,7 @@
 /** @import { KeyspaceNode, KeyspaceView } from '@troupe/data/internal' */
 
 /** The keyspaces by name, as the verdict has seen them. @param {ClusterView} view */
-export function keyspacesOf({ nodes, reporters = [] }) {
+export function keyspacesOf({ nodes, reporters }) {
   /** @type {Map<string, KeyspaceView>} */
   const keyspaces = new Map()
   for (const [keyspace, reporter] of reporters)

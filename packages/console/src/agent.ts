@@ -26,11 +26,10 @@ import type { ActorRow, NodeHealth, NodeReport, ProcessFigures } from './report.
 
 /** The messages of consoles to a node. */
 export interface ConsoleAgent {
-  /** A node of 0.1.0 ignores the payload, and answers with its whole report. */
   report: (scope: 'health' | undefined) => Promise<NodeHealth | NodeReport>
   /** See `findRunTrouble`. */
   runTrouble: (workflow: string) => Promise<RunTrouble | null>
-  /** See `findQueueOverview`. 0.2.0 lacks it. */
+  /** See `findQueueOverview`. */
   queueOverview: (queue: string) => Promise<QueueOverview | null>
   actors: (options: InspectOptions) => Inspection
   actor: (path: string) => ActorSnapshot | null

@@ -19,11 +19,11 @@ const OWN_PARTS_MS = 4_000
 export interface ClusterView extends Survey<NodeReport> {
   /** Version of this format. */
   readonly version: 1
-  /** The faults of the cluster, the most severe first. Absent in 0.1.0. */
-  readonly verdict?: readonly Fault[]
-  /** For each keyspace, the uid of the node on whose report the verdict rests. Absent in 0.1.0. */
-  readonly reporters?: readonly (readonly [keyspace: string, node: string])[]
-  /** The release of the cluster, and whether a rollback is possible. Absent unless a data node of 0.3 or later has read it. */
+  /** The faults of the cluster, the most severe first. */
+  readonly verdict: readonly Fault[]
+  /** For each keyspace, the uid of the node on whose report the verdict rests. */
+  readonly reporters: readonly (readonly [keyspace: string, node: string])[]
+  /** The release of the cluster, and whether a rollback is possible. Absent unless a data node has read it. */
   readonly release?: ReleaseStatus
 }
 
@@ -145,8 +145,7 @@ async function judge(system: ActorSystem, survey: Survey, own: CountedWork): Pro
     return new Map([...known, ...(await Promise.all(counts))])
   }
   const hasRuns = ({ kind }: PartRow): boolean => kind === 'workflows'
-  // A node of 0.2.0 lacks both that field and the message.
-  const hasJobs = ({ kind, status }: PartRow): boolean => kind === 'queue' && status.isRateLimited !== undefined
+  const hasJobs = ({ kind }: PartRow): boolean => kind === 'queue'
   const [runs, queues] = await Promise.all([
     complete(own.runs, hasRuns, (agent, name) => agent.ask('runTrouble', name, REPORT)),
     complete(own.queues, hasJobs, (agent, name) => agent.ask('queueOverview', name, REPORT)),

@@ -3,37 +3,37 @@ import type { Refusals } from '@troupe/core/hooks/internal'
 import type { CertificateRefusal } from '@troupe/core/internal'
 import type { PartRow } from './parts.ts'
 
-/** The part of a node's report from which faults follow. It costs no measurement. Older nodes leave out the optional fields. */
+/** The part of a node's report from which faults follow. It costs no measurement. */
 export interface NodeHealth {
   readonly uid: string
   readonly name: string
   readonly address: string
   /** Whether it is about to stop. */
   readonly isStopping: boolean
-  readonly uptimeMs?: number
+  readonly uptimeMs: number
   /** The members of the cluster as it sees them. */
   readonly members: readonly MemberView[]
   /** The nodes that it is connected with or can dial on demand, by uid. */
   readonly peers: readonly string[]
   /** Those of the peers that it reaches only through a third node, with the name of that node. */
-  readonly detours?: readonly { readonly uid: string; readonly via: string }[]
+  readonly detours: readonly { readonly uid: string; readonly via: string }[]
   /** The addresses that it cannot connect to because of a certificate. */
-  readonly certificateRefusals?: readonly CertificateRefusal[]
+  readonly certificateRefusals: readonly CertificateRefusal[]
   /** The protocols and entity types for which it keeps refusing asks. */
-  readonly overloads?: readonly Refusals[]
+  readonly overloads: readonly Refusals[]
   /** Keyspaces and other parts that describe themselves. */
   readonly parts: readonly PartRow[]
   /** The parts that gave no status, as `keyspace NAME`. */
-  readonly silentParts?: readonly string[]
+  readonly silentParts: readonly string[]
 }
 
-/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. A node of preview 2 leaves out the optional fields. */
+/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. */
 export interface NodeReport extends NodeHealth {
   readonly atMs: number
   /** The version of Troupe. */
-  readonly version?: string
-  /** As `Node 22.18.0`. */
-  readonly runtime?: string
+  readonly version: string
+  /** As `Node 26.1.0`. */
+  readonly runtime: string
   readonly process: ProcessFigures
   readonly messagesPerSecond: number
   readonly stats: SystemStats
@@ -66,7 +66,7 @@ export interface MemberView {
 export interface ActorRow extends ActorInfo {
   /** Its path, or that of the entity which it runs. */
   readonly title: string
-  /** Its protocol and role, such as `office balancer`. Absent for a named actor without a role, and in 0.4.0. */
+  /** Its protocol and role, such as `office balancer`. Absent for a named actor without a role. */
   readonly label?: string
   /**
    * Share of the time in which its handlers kept the thread busy since the last report. This estimate excludes work after a

@@ -117,7 +117,6 @@ function stream(
   if (response.req.method === 'HEAD') return void response.end()
   response.flushHeaders()
   const beat = (): void => {
-    // No empty line follows: the command of preview 2 expects data before each one.
     if (!response.writableNeedDrain && !response.writableEnded) response.write(':\n')
     heartbeat = system.after(HEARTBEAT_MS, beat)
   }

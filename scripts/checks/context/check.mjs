@@ -125,7 +125,7 @@ function reportsNoLeak() {
       }
       await new Promise((resolve) => setTimeout(resolve, 10))`,
   }
-  // On Node 24, Vitest reports a promise of Node's own for any first import of `node:http`.
+  // Vitest reports a promise of Node's own for any first import of `node:http`.
   writeFileSync(join(FOLDER, 'setup.mjs'), "import 'node:http'")
   const test = { testTimeout: 600_000, setupFiles: ['setup.mjs'] }
   const config = { ssr: { resolve: { conditions: ['@troupe/source', 'node'] } }, test }

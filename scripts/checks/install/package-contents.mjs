@@ -32,6 +32,10 @@ export async function checkContents(project, entries) {
     files.filter((file) => pattern.test(file)).map((file) => readFileSync(join(home, file), 'utf8'))
 
   checkFiles(home, files)
+  assert.deepEqual(
+    Object.keys(exports).filter((entry) => entry.includes('internal')),
+    [],
+  )
   const forNode = textsOf(/^dist\/node\/.*\.js$/).join('\n')
   const forPages = textsOf(/^dist\/(?!node|cli|files|templates).*\.js$/).join('\n')
   const types = textsOf(/^dist\/(?!templates).*\.d\.ts$/).join('\n')

@@ -28,14 +28,16 @@ import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { createSystem, protocol } from 'troupe'
 import { serveConsole } from 'troupe/console'
 import { entities, entity, store } from 'troupe/data'
-import { joinFileSystem, startGateway } from 'troupe/files/internal'
 import { nodeDisk } from 'troupe/node-disk'
 
 const command = join(dirname(createRequire(import.meta.url).resolve('troupe/cli')), 'command.js')
+// The package does not export the gateway, which only its command starts.
+const { joinFileSystem, startGateway } = await import(pathToFileURL(join(command, '../../files/internal.js')))
 const troupe = (...args) => promisify(execFile)(process.execPath, [command, ...args])
 const counter = entity(protocol('counter'), (ctx) => {
   const state = ctx.state({ count: 0 })

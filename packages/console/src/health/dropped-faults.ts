@@ -53,7 +53,7 @@ export function withDroppedTypes(survey: Survey, faults: readonly Fault[]): read
 
 /** A type in memory leaves no trace on an updated node. It is dropped if all its absent nodes run without it. */
 function droppedFromMemory(survey: Survey): readonly string[] {
-  const settled = survey.nodes.filter(({ uptimeMs = 0 }) => uptimeMs >= OPENING_MS).map(({ name }) => name)
+  const settled = survey.nodes.filter(({ uptimeMs }) => uptimeMs >= OPENING_MS).map(({ name }) => name)
   return survey.nodes.flatMap(keyspacesOn).flatMap(([name, view]) => {
     if (view.storage !== 'memory') return []
     const { bare, offline, unavailable } = absenteesOf(survey, name, view)

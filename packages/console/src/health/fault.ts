@@ -55,20 +55,12 @@ export const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'notice']
 const INSTRUCTION =
   /; (?=(?:add|check|delete|deploy|fix|free|give|if|raise|restart|restore|retry|run|see|set|start|update|use)\b)/
 
-/** A node of 0.2.0 takes a raised release for a difference of options, so its own advice is wrong. */
-const RAISED_RELEASE = /this node is configured with .* \(needs Troupe ([\d.]+) or later: update this node\)/
-
 /**
  * Separates the way out from a problem. Nodes report a problem as the line that they log, in which it follows a semicolon.
  *
  * @param otherwise the remedy of a problem that names none
  */
 export function explained(problem: string, otherwise: string): Pick<Fault, 'cause' | 'remedy'> {
-  const raised = RAISED_RELEASE.exec(problem)
-  if (raised !== null) {
-    const cause = `${problem.slice(0, raised.index)}the cluster has release ${raised[1]}, and refuses older nodes`
-    return { cause, remedy: `start this node with Troupe ${raised[1]} or later, and keep its data folder` }
-  }
   const at = problem.search(INSTRUCTION)
   return at === -1
     ? { cause: problem, remedy: otherwise }

@@ -40,7 +40,7 @@ function brokenLinks(survey: Survey): readonly Fault[] {
     peers.includes(uid) && members.some((member) => member.uid === uid && member.isReachable)
   for (const node of survey.nodes.filter((one) => isUpFor(one, one.uid) && !one.isStopping))
     for (const { uid, name } of node.members.filter((one) => one.uid !== node.uid && isUpFor(node, one.uid))) {
-      const via = node.detours?.find((detour) => detour.uid === uid)?.via
+      const via = node.detours.find((detour) => detour.uid === uid)?.via
       if (via === undefined && (node.peers.includes(uid) || !isAlive(uid))) continue
       // Two nodes that only dial never connect.
       if (node.address === '' && survey.nodes.some((other) => other.uid === uid && other.address === '')) continue
@@ -66,7 +66,7 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
     if (state === NO_LEASE) return ['it cannot renew its lease in the database; check its connection to the database']
     if (!['up', 'connected', 'unreachable', 'silent'].includes(state)) return [`its state is "${state}"`]
     if (report === undefined) return []
-    if (report.silentParts?.length) return [`no status from ${report.silentParts.join(', ')}`]
+    if (report.silentParts.length > 0) return [`no status from ${report.silentParts.join(', ')}`]
     const restores = report.parts.flatMap(({ kind, status }) => (kind === 'backups' ? (status.waiting ?? []) : []))
     const keyspaces = keyspacesOn(report)
       .filter(([keyspace, { isReady, problem }]) => !isReady && !problem && known.get(keyspace)?.isReady)
@@ -88,7 +88,7 @@ function unreadyNodes(survey: Survey): readonly Fault[] {
 
 /** One fault for each protocol or entity type, however many nodes refuse its asks. */
 function overloads({ nodes }: Survey): readonly Fault[] {
-  const all = nodes.flatMap(({ name, overloads = [] }) =>
+  const all = nodes.flatMap(({ name, overloads }) =>
     overloads.flatMap(({ kind, lasting }) => (lasting === null ? [] : { name, kind, ...lasting })),
   )
   return [...new Set(all.map(({ kind }) => kind))].map((subject) => {

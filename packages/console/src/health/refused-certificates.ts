@@ -12,7 +12,7 @@ const REMEDY =
 export function withRefusedCertificates(survey: Survey, faults: readonly Fault[]): readonly Fault[] {
   const cutOff = [...keyspacesOf(survey)].filter(([, view]) => lacksNodes(view)).map(([name]) => name)
   const effect = cutOff.length === 0 ? '' : `; unavailable meanwhile: ${cutOff.join(', ')}`
-  const refused = survey.nodes.flatMap(({ name, certificateRefusals = [] }) =>
+  const refused = survey.nodes.flatMap(({ name, certificateRefusals }) =>
     causesOf(name, certificateRefusals).map(
       (cause): Fault => ({
         severity: cutOff.length === 0 ? 'warning' : 'critical',

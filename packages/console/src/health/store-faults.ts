@@ -78,7 +78,7 @@ export function absenteesOf(
   // A node that has come back with an empty folder has its old name. `troupe remove` then needs the old id.
   const isReused = (lastName: string): boolean => nodes.some(({ name }) => name === lastName)
   const without = survey.nodes
-    .filter(({ parts, silentParts }) => !silentParts?.length && !parts.some(({ name }) => name === keyspace))
+    .filter(({ parts, silentParts }) => silentParts.length === 0 && !parts.some(({ name }) => name === keyspace))
     .map(({ name }) => name)
   const away = nodes
     .filter(({ name }) => name === null)

@@ -7,8 +7,8 @@ export interface Survey<Report extends NodeHealth = NodeHealth> {
   readonly self: string
   /** The answering nodes, in the order of their names. */
   readonly nodes: readonly Report[]
-  /** The nodes with a console that did not answer in time. Absent in preview 2. */
-  readonly silent?: readonly { readonly uid: string; readonly name: string }[]
+  /** The nodes with a console that did not answer in time. */
+  readonly silent: readonly { readonly uid: string; readonly name: string }[]
 }
 
 export interface SurveyedNode<Report> {
@@ -24,7 +24,7 @@ export const NO_LEASE = 'no lease'
 
 /** The members as the asking node sees them, and connected nodes that are not members. */
 export function nodesOf<Report extends NodeHealth>(survey: Survey<Report>): readonly SurveyedNode<Report>[] {
-  const { nodes, self, silent = [] } = survey
+  const { nodes, self, silent } = survey
   const asker = nodes.find(({ uid }) => uid === self)
   const members = asker?.members ?? []
   const alone = [...nodes, ...silent].filter(({ uid }) => !members.some((member) => member.uid === uid))

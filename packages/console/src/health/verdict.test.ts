@@ -277,16 +277,6 @@ test('a node whose log is corrupt counts for no quorum, also while no request ar
   t.true(kindsOf(await faults('a')).includes('critical no-quorum'))
 })
 
-test('the remedy for a node that was rolled back too late is to update it', (t) => {
-  const problemOf020 =
-    'this node is excluded from replication: this node is configured with partition "entities", replicate "consensus" and 3 replicas, but entity type "cart" uses partition "entities", replicate "consensus (needs Troupe 0.3 or later: update this node)" and 3 replicas; start all nodes with the same options'
-  t.deepEqual(explained(problemOf020, 'see its log'), {
-    cause: 'this node is excluded from replication: the cluster has release 0.3, and refuses older nodes',
-    remedy: 'start this node with Troupe 0.3 or later, and keep its data folder',
-  })
-  t.is(explained('"cart" needs Troupe 0.4 or later; update this node', 'see its log').remedy, 'update this node')
-})
-
 test('the way out of a problem becomes the remedy', (t) => {
   t.deepEqual(explained('the disk is slow; check its load', 'see the log'), {
     cause: 'the disk is slow',

@@ -86,7 +86,7 @@ function suspects({ parts }: NodeHealth): readonly Fault[] {
   )
 }
 
-function hotKeys({ name: node, parts, overloads = [] }: NodeHealth): readonly Fault[] {
+function hotKeys({ name: node, parts, overloads }: NodeHealth): readonly Fault[] {
   const faultOf = (subject: string, key: string, what: string): Fault => ({
     severity: 'notice',
     kind: 'hot-key',

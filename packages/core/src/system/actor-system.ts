@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import type { StopOptions } from '../actor/cell/life.ts'
 import type { Actor, FindOptions, SpawnArgs } from '../actor/context.ts'
 import type { Logger } from '../actor/logger.ts'

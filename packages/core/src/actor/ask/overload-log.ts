@@ -29,7 +29,7 @@ interface Lasting {
   readonly forMs: number
   readonly count: number
   /** Whether most have expired inside handlers. */
-  readonly isInHandlers?: boolean
+  readonly isInHandlers: boolean
 }
 
 interface Series {

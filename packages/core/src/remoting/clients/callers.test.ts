@@ -227,7 +227,7 @@ test('a client cannot name a caller, neither on the wire nor through an actor th
   t.deepEqual(seen, ['say eve', 'say undefined'])
 })
 
-test('a forwarded message has a name that a node of preview 2 rejects, and a client never gets its caller', async (t) => {
+test('a forwarded message has a reserved name, and a client never gets its caller', async (t) => {
   const relay = () => actor(Desk, (ctx) => ({ who: (to) => ctx.forward(to ?? old, 'say') }))
   const { world, server, seen, visit } = await setUp(t, {}, relay)
   const link = await (await world.raw('old')).join(server.system.address)
