@@ -140,9 +140,9 @@ test('production refuses each kind of type in memory, until memory is chosen', a
 })
 
 test('store names a disk in place of its options, a second call and a late call', async (t) => {
-  const { system, warnings } = await started()
-  store(system, nodeDisk('unused'))
-  t.regex(warnings.join(), /in memory; call store\(system, \{ disk \}\)/)
+  const { system } = await started()
+  t.throws(() => store(system, nodeDisk('unused')), { message: /store\(system, \{ disk \}\)/ })
+  store(system, {})
   t.throws(() => store(system, {}), { message: /only once; startNode and startServer set them/ })
   const late = (await started()).system
   queue(late, 'mails')

@@ -61,7 +61,9 @@ tlsTest('the HTTP client uses HTTP/1.1 although the server offers HTTP/2, and fo
 
 tlsTest('a bucket uses HTTP/1.1 although the server offers HTTP/2', async (t) => {
   const { url, versions } = await served(t, (_request, response) => response.writeHead(204).end())
-  await s3Bucket({ url: `${url}/backups`, credentials: { accessKeyId: 'id', secretAccessKey: 'key' } }).delete('a')
+  await s3Bucket({ url: `${url}/backups`, credentials: { accessKeyId: 'id', secretAccessKey: 'key' } }).deleteObject(
+    'a',
+  )
 
   t.deepEqual(new Set(versions), new Set(['1.1']))
 })

@@ -37,7 +37,8 @@ async function setUp(options = {}) {
     node = { system, ...shop.join(system), handler: httpHandler(system, { origins: [APP] }) }
   })
   await world.start()
-  await world.advance(1_000)
+  // A lone member creates no type in its first 3 s.
+  await world.advance(4_000)
   const during = (work) => world.during(work, 300_000)
   const send = (path, { as = 'ada', headers, ...init } = {}) => {
     const all = { ...(as !== null && { authorization: `Bearer ${as}` }), ...headers }

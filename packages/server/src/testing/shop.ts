@@ -1,7 +1,7 @@
 /** The application of the tests of HTTP: an entity, a workflow and a queue. Each caller owns the keys that start with its id. */
 import { type ActorSystem, type Caller, type Exposure, protocol } from '@troupe/core'
 import { type Entities, entities, entitiesOf, entity, query } from '@troupe/data'
-import { queue, queueOf, type Workflows, workflow, workflows, workflowsOf } from '@troupe/workflows'
+import { FinalError, queue, queueOf, type Workflows, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import { z } from 'zod'
 
 export const SECRET = 'postgres://app:hunter2@db'
@@ -82,7 +82,7 @@ export class Shop {
     const refund = workflow(Refund, async (ctx, { cents }) => {
       ctx.publish('waiting')
       if (!(await ctx.waitFor('approve')))
-        await ctx.step('decline', () => Promise.reject(new Error(SECRET)), { attempts: 1 })
+        await ctx.step('decline', () => Promise.reject(new FinalError(SECRET)), { attempts: 1 })
       ctx.publish('approved')
       return `refunded ${cents}`
     })
