@@ -36,7 +36,7 @@ export async function status(options: StatusOptions, terminal: Terminal): Promis
       terminal.out(`  ${plain(`[${severity}] ${remedy}`)}`)
     }
   }
-  // Released scripts expect 0 from a cluster whose queues have dead letters, or no worker yet.
+  // Dead letters and a queue without a worker concern the application, and must not stop a deploy script.
   const deciding = verdict.filter(({ kind }) => kind !== 'dead-letters' && kind !== 'no-worker')
   return isHealthy(options.ignoreWork ? deciding.filter((fault) => !isOfWork(fault)) : deciding) ? DONE : FAILED
 }
