@@ -30,7 +30,7 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   const { system, url, troupe } = await site(t)
   let order = null
   const code = async (ctx) => [order.cents, await ctx.waitFor('decide')]
-  const runs = workflows(system, workflow(protocol('checkout'), code, { blockOnBugs: true }), { shards: 1 })
+  const runs = workflows(system, workflow(protocol('checkout'), code), { shards: 1 })
   await Promise.all(['a', 'b', 'c\u001b'].map((id) => runs.start(id, 0, PATIENT)))
 
   t.regex(await troupe('status'), /^1 .*workflow checkout has 3 blocked runs/s)

@@ -109,7 +109,7 @@ test('check names the cause if a file is not a text in UTF-8', async (t) => {
     [`${text}\0\0\0`, /line 3 contains a NUL character/],
     [Buffer.from(text, 'latin1'), /is not UTF-8.*Save it as UTF-8/],
     [Buffer.from(`\uFEFF${text}`, 'utf16le'), /is not UTF-8, but perhaps UTF-16/],
-    [Buffer.from(text.replace('é', 'e'), 'utf16le'), /line 1 contains a NUL character.*UTF-16/],
+    [Buffer.from(text.replaceAll('é', 'e'), 'utf16le'), /line 1 contains a NUL character.*UTF-16/],
     [`[${text.trim().replace('\n', ',')}]`, /line 1: expected an object, but got an array; `jq/],
   ] as const) {
     const { status, err } = await checked(t, content)
