@@ -185,13 +185,13 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     'asynchronous replication is not linearizable',
     replicatedList('asynchronous', { strategy: new Asynchronous() }, [oneSet], ['partition']),
     'one-set',
-    0,
+    45,
   ],
   [
     'primary-backup is not linearizable if backups answer queries',
     replicatedList('primary-backup', { strategy: new PrimaryBackup(), reads: 'any' }, [oneSet], ['partition']),
     'one-set',
-    0,
+    25,
   ],
   [
     'synchronous replication is not linearizable if backups answer queries',
