@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { type ActorSystem, actor, alwaysRestart, createSystem, protocol } from '@troupe/core'
 import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
-import { queue, workflow, workflows } from '@troupe/workflows'
+import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
 import { appearInConsole, serveConsole } from '../src/index.ts'
@@ -114,7 +114,8 @@ test.serial('the workflows page leads from a status to the timeline of a run, wh
   const checkout = workflow(protocol<{ run: () => void; decide: () => void }>('checkout'), async (ctx) => {
     await ctx.step('reserve', () => '<b>tea</b>', { undo: () => {} })
     await ctx.waitFor('decide')
-    await ctx.step('charge', () => Promise.reject(new Error('declined')), { attempts: 2, backoff: { minMs: 500 } })
+    const charge = ({ attempt }) => Promise.reject(new (attempt === 1 ? Error : FinalError)('declined'))
+    await ctx.step('charge', charge, { attempts: 2, backoff: { minMs: 500 } })
   })
   const checkouts = workflows(system, checkout)
   await checkouts.start('order-1', undefined, PATIENCE_OF_ASKS)
@@ -237,7 +238,7 @@ test.serial('a blocked run is announced, and its timeline fits on a phone with t
   const undo = () => Promise.reject(new Error('e'.repeat(5_000)))
   const checkout = workflow(protocol<{ run: () => void }>('checkout'), async (ctx) => {
     await ctx.step('s'.repeat(80), () => 'v'.repeat(5_000), { undo, attempts: 1 })
-    throw new Error('declined')
+    throw new FinalError('declined')
   })
   await workflows(system, checkout).start('i'.repeat(512), undefined, PATIENCE_OF_ASKS)
   const { url } = await serveConsole(system)
@@ -390,7 +391,7 @@ test.serial('a failure is shown with its stack, its message and the key of its e
   const { url } = await serveConsole(system)
   const cart = entity(protocol<{ pay: () => void }>('carts'), () => ({
     pay: function chargeCard() {
-      throw new Error('declined')
+      throw new FinalError('declined')
     },
   }))
   const carts = entities(system, cart, { shards: 1 })
@@ -524,9 +525,7 @@ test.serial('buttons retry a blocked run and dead letters, and ask before they p
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   let text = '{'
-  const checkout = workflow(protocol<{ run: () => unknown }>('checkout'), async () => JSON.parse(text), {
-    blockOnBugs: true,
-  })
+  const checkout = workflow(protocol<{ run: () => unknown }>('checkout'), async () => JSON.parse(text))
   const runs = workflows(system, checkout, { shards: 1 })
   const mails = queue<string>(system, 'mails', { attempts: 1, shards: 1 })
   mails.work(() => Promise.reject(new Error('down')))

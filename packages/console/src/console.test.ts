@@ -19,7 +19,7 @@ import { balancer, node as hostingNode, RoundRobin } from '@troupe/strategies/ba
 import { anyOf } from '@troupe/test-tools/any-of'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
-import { queue, workflow, workflows } from '@troupe/workflows'
+import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/build/embed-console.mjs'
 import { nodeAgent } from './agent.ts'
@@ -881,7 +881,7 @@ slowTest('/entity shows the saved state of an entity that is in no memory, and d
 slowTest('/part has the runs of a workflow and the timeline of one, and /metrics counts them', async (t) => {
   const { system, get } = await served(t)
   const pay = workflow(protocol<{ run: (cents: number) => number }>('pay'), (ctx, cents) =>
-    ctx.step('charge', () => (cents > 0 ? cents : Promise.reject(new Error('no amount'))), { attempts: 1 }),
+    ctx.step('charge', () => (cents > 0 ? cents : Promise.reject(new FinalError('no amount'))), { attempts: 1 }),
   )
   const runs = workflows(system, pay)
   await Promise.allSettled([runs.run('good', 3, ASK), runs.run('bad', 0, ASK)])

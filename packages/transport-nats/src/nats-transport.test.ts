@@ -552,7 +552,7 @@ async function members(t: ExecutionContext, servers: readonly NatsServer[], memb
 }
 
 async function expectIntact(t: ExecutionContext, nodes: readonly ActorSystem[]): Promise<void> {
-  await Promise.race([allAnswer(nodes), until(() => nodes.some(({ stopped }) => stopped))])
+  await allAnswer(nodes)
   await Promise.all(nodes.map((system) => system.ready({ members: 3, timeoutMs: 60_000 })))
   for (const { members } of nodes)
     t.deepEqual(
@@ -601,7 +601,7 @@ for (const fault of ['kill', 'freeze'] as const) {
 }
 
 slowTest(
-  'an outage of the server beyond stableAfterMs stops all members, and a longer setting outlasts it',
+  'members rejoin after an outage of the server beyond stableAfterMs, and a longer setting outlasts it',
   async (t) => {
     t.timeout(120_000)
     const servers = await Promise.all([serverFor(t), serverFor(t)])
@@ -609,15 +609,14 @@ slowTest(
       members(t, [servers[0]]),
       members(t, [servers[1]], { stableAfterMs: 120_000 }),
     ])
+    const firstUids = new Set([...hasty, ...tolerant].map(({ uid }) => uid))
 
-    const startMs = performance.now()
     await Promise.all(servers.map((server) => server.kill()))
-    await until(() => hasty.some(({ stopped }) => stopped))
-    t.log(`the first member stopped after ${Math.round(performance.now() - startMs)} ms`)
-    await until(() => hasty.every(({ stopped }) => stopped))
-    t.log(`the last member stopped after ${Math.round(performance.now() - startMs)} ms`)
-    await servers[1].restart()
+    await until(() => hasty.every(({ uid }) => !firstUids.has(uid)))
+    await Promise.all(servers.map((server) => server.restart()))
 
+    await expectIntact(t, hasty)
     await expectIntact(t, tolerant)
+    t.true(tolerant.every(({ uid }) => firstUids.has(uid)))
   },
 )

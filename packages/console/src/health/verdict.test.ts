@@ -181,7 +181,7 @@ test('failures of some asks become critical once no ask is answered', async (t) 
 })
 
 test('blocked runs are a fault, also on a node that has not opened their workflow', async (t) => {
-  const buggy = workflow(protocol('order'), () => undefined.total, { blockOnBugs: true })
+  const buggy = workflow(protocol('order'), () => undefined.total)
   const open = (system, name) => (name === 'c' ? null : workflows(system, buggy, { shards: 1 }))
   const { world, on, faults } = await start([...'abc'], open)
   await world.advance(60_000)

@@ -93,6 +93,7 @@ export function goOnEnding(cell: Cell): void {
 
 function step(cell: Cell): void {
   const { ending, life, page } = cell
+  if (cell.state === STOPPED) return
   if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0 || life?.isSettingUp) return
   const youngest = cell.keepsChildren ? undefined : cell.children.at(-1)
   if (youngest) return void stop(youngest, ending.isDraining)
