@@ -327,15 +327,17 @@ for (const storage of ['disks', 'engine']) {
     await world.during(Promise.all([before, during]))
   })
 
-  slowTest(`a blocked node exits with exitWhenDown, and one without a store stops (${storage})`, async (t) => {
+  slowTest(`a blocked node exits with exitWhenDown, and one without a store rejoins (${storage})`, async (t) => {
     const cluster = await start('abcp', { storage, options: ({ name }) => ({ exitWhenDown: name === 'a' }) })
 
     await block(cluster, 'a', 10_000)
     await cluster.world.until('a has not restarted', () => cluster.starts.length === 5, 10_000)
     await whole(cluster, 'abcp')
+    const { uid } = cluster.system('p')
     await block(cluster, 'p', 10_000)
-    await cluster.world.until('p has not stopped', () => cluster.system('p').stopped, 10_000)
+    await whole(cluster, 'abcp')
 
+    t.not(cluster.system('p').uid, uid)
     t.is(cluster.starts.at(-1), 'a')
   })
 }

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Protocol, protocol } from '@troupe/core'
 import { type Engine, type Entities, entities, entity, type Store, store } from '@troupe/data'
-import { type Queue, type QueueOptions, queue, type Workflows, workflow, workflows } from '../index.ts'
+import { FinalError, type Queue, type QueueOptions, queue, type Workflows, workflow, workflows } from '../index.ts'
 
 export interface Cart {
   add: (item: unknown) => void
@@ -75,7 +75,7 @@ export function openShop(system: ActorSystem, { engine, rehearsal = false, ...op
     }
   })
   const checkout = workflow(Checkout, async (ctx, input) => {
-    if (input === 'fail') await ctx.step('charge', () => Promise.reject(new Error('declined')), { attempts: 1 })
+    if (input === 'fail') await ctx.step('charge', () => Promise.reject(new FinalError('declined')))
     if (input === 'wait') await ctx.waitFor('pay')
     return { paid: input }
   })

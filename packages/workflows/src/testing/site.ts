@@ -84,6 +84,13 @@ export class Site {
     return site
   }
 
+  #warned(line: string): void {
+    this.log.push(line)
+    // A step that is given up blocks its run, so the workflow's code never learns of it.
+    const [, run, error] = /^run "(.*)" of flow is blocked: (.*)/s.exec(line) ?? []
+    if (run !== undefined) this.givenUp.set(run, error!)
+  }
+
   async #boot(node: SimulatedNode, options: SiteOptions): Promise<void> {
     const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000, concurrency } = options
     const engine = hasEngine ? node.outside(memoryEngine) : null
@@ -92,7 +99,7 @@ export class Site {
         ? { seeds: node.others, membership: { minMembers: (names.length >> 1) + 1, foundAfterMs: 100 } }
         : { membership: engine.membership }),
       ...(options.memory !== undefined && { runtime: { ...node.runtime, memory: options.memory } }),
-      log: (level, _, line) => void (['warn', 'error'].includes(level) && this.log.push(line)),
+      log: (level, _, line) => void (['warn', 'error'].includes(level) && this.#warned(line)),
     })
     const runsEntities = !fronts.includes(node.name)
     const place = engine !== null ? { engine } : runsEntities ? { disk: node.disk } : {}
@@ -123,9 +130,7 @@ export class Site {
     }))
     const flow = workflow(protocol<Flow>('flow'), async (ctx, task) => {
       const attempts = task.attempts ?? Number.POSITIVE_INFINITY
-      await ctx
-        .step('perform', () => perform(task), { attempts })
-        .catch((error) => void this.givenUp.set(task.name, error.message))
+      await ctx.step('perform', () => perform(task), { attempts })
       return task.name
     })
     const storage = { shards: 1, runsEntities }

@@ -48,7 +48,8 @@ interface Cluster {
   run(seconds: number, cores: number, from?: string): Promise<string[]>
 }
 
-async function cluster(options: EntitiesOptions): Promise<Cluster> {
+/** @param unmeasured the nodes whose runtime measures no load */
+async function cluster(options: EntitiesOptions, unmeasured: readonly string[] = []): Promise<Cluster> {
   const world = new World({ seed: 1 })
   const joined = new Map<string, Entities<Worker>>()
   for (const name of NODES)
@@ -57,7 +58,7 @@ async function cluster(options: EntitiesOptions): Promise<Cluster> {
       const clock = {
         now: () => node.runtime.clock.now(),
         wall: () => node.runtime.clock.wall(),
-        busyMs: () => busyMs,
+        ...(!unmeasured.includes(name) && { busyMs: () => busyMs }),
       }
       const membership = { minMembers: 2, foundAfterMs: 100 }
       const runtime = { ...node.runtime, clock }
