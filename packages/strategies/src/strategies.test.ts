@@ -543,7 +543,7 @@ const others = `
   HashBalancing JumpHash LeastConnections balanced keyOfPayload
   Adaptive Arc Fifo Lfu Lru S3Fifo Sieve WTinyLfu Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease compareStamps query replicated replicaGroups checkGroupBackup
+  Fence lease query replicated replicaGroups checkGroupBackup
   ColumnSharding ListSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 
@@ -806,7 +806,7 @@ test('shardings and their routers reject missing and invalid arguments by name',
   const none = undefined as never
   for (const [make, option] of [
     [() => new RendezvousSharding({ shards: 'abc' as never }), 'shards'],
-    [() => new RangeSharding(none), 'ranges'],
+    [() => new RangeSharding(none), 'options'],
     [() => new ColumnSharding({ groups: {}, defaultGroup: none }), 'defaultGroup'],
     [() => shardedStore({} as never, none), 'strategy'],
     [() => shardedStore(new RendezvousSharding({ shards: ['a'] }), none), 'refs'],
