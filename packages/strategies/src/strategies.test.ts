@@ -537,7 +537,7 @@ const parts: Readonly<Record<string, Taker>> = {
 /** Exports without options, and errors. */
 const others = `
   DataCodec Serial SeededRandom askAll checksum checkExtent checkFileName checkOptions consoleSink downAll drawBelow extension fixedRate hash32 keepOldest
-  memoryLease memorySeeds protocol queuedFor randomDispatch realRuntime relayed requireOptions staticSeeds tellAll
+  memoryLease memorySeeds protocol queuedFor randomDispatch readinessOf realRuntime relayed requireOptions staticSeeds tellAll
   diskDeliveryLog memoryDeliveryLog reachableServices topic topics watchServices fileSeeds nodeDisk
   events observe peers systemScheduler traceWith untilStopped
   HashBalancing JumpHash LeastConnections balanced keyOfPayload
