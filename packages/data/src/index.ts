@@ -8,16 +8,9 @@ export type { BackupScheduleOptions } from './backup/schedule/schedule.ts'
 export type { DeletionReport } from './dropped/dropped-types.ts'
 export { diskReserveBytes } from './embedded/capacity/disk-space.ts'
 export type { CompactionReport } from './embedded/host/compaction/compactor.ts'
-export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
-export { MultiWriter, type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer/multi-writer.ts'
-export {
-  asynchronous,
-  type PrimaryBackupOptions,
-  primaryBackup,
-  synchronous,
-} from './embedded/replication/primary-backup.ts'
+export { MultiWriter, type MultiWriterOptions } from './embedded/replication/multi-writer/multi-writer.ts'
 export type {
   CopyOptions,
   Replication,
@@ -25,7 +18,7 @@ export type {
   RowsCopyOptions,
 } from './embedded/replication/replication.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
-export { Voting, type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
+export { Voting, type VotingReplicationOptions } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
 export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory/memory-engine.ts'
 export type { Outbox, OutboxJobOptions } from './engine/outbox.ts'
@@ -69,8 +62,6 @@ export type {
 } from './entities/storage/saved-entities.ts'
 export type { IndexRange } from './entities/storage/selection.ts'
 export { entities, keyspace } from './join.ts'
-export { byColumn } from './keyspace/columns/by-column.ts'
-export { columnGroups } from './keyspace/columns/column-groups.ts'
 export {
   type GetOptions,
   type KeyRange,
@@ -106,7 +97,7 @@ export type {
   Versioned,
 } from './rows/keyspace-messages.ts'
 export type { Listing, Span } from './rows/operations.ts'
-export { byHash, byRange, type Partition } from './rows/partition.ts'
+export type { Partition } from './rows/partition.ts'
 export type { RowStore, RowTables, Table } from './rows/table.ts'
 export type { GroupClient, RowsClient } from './shards/group-client.ts'
 export type {

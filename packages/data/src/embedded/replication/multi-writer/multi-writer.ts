@@ -100,11 +100,6 @@ export class MultiWriter<V = unknown> implements Replication {
   }
 }
 
-/** The same as `new MultiWriter(options)`. */
-export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): Replication {
-  return new MultiWriter(options)
-}
-
 function isRule(value: unknown): string | null {
   if (typeof value === 'function') return null
   return is.objectWith('lastWriter(), counters(), sets() or a function', 'merged')(value)

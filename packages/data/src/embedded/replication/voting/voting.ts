@@ -82,11 +82,6 @@ export class Voting<V = unknown> implements Replication {
   }
 }
 
-/** The same as `new Voting(options)`. */
-export function voting<V = unknown>(options: VotingReplicationOptions<V>): Replication {
-  return new Voting(options)
-}
-
 interface Proposer extends RowsClient {
   $voters: (refs: readonly Ref<Voter>[]) => void
 }
