@@ -453,7 +453,7 @@ slowTest('the code of these pages and of the guides passes the type checker [rea
     for (const [i, project] of [...code.programs, code.files].entries())
       for (const [name, text] of Object.entries(project)) files.set(`${page}-${i + 1}/${name}`, text)
   }
-  const compilerOptions = { lib: ['es2023', 'dom', 'dom.iterable'], jsx: 'react-jsx' }
+  const compilerOptions = { lib: ['esnext', 'dom', 'dom.iterable'], jsx: 'react-jsx' }
   const config = { extends: '../../tsconfig.check.json', compilerOptions, include: ['docs'], exclude: [] }
   const folder = projectOf(t, { ...Object.fromEntries(files), 'tsconfig.json': JSON.stringify(config) })
 

@@ -176,24 +176,21 @@ test('the package troupe has each entry, dependency and optional peer of its pac
   const manifests = packages.map(manifestOf)
   const entries = packages.flatMap((folder) => {
     const name = folder.slice('packages/'.length)
-    // `@troupe/cli/server` only re-exports from the package server.
-    return Object.entries(manifestOf(folder).exports ?? {})
-      .filter(([entry]) => entry !== './server')
-      .map(([own, target]) => {
-        // These entries are at the top, like a transport.
-        const isAtTop = name === 'core' || ['./langgraph', './postgres', './react', './http-client'].includes(own)
-        const entry = isAtTop ? own : `./${name}${own.slice(1)}`
-        const bundle = `./dist/node/${entry.slice(2).replaceAll('/', '-') || 'index'}.js`
-        return [
-          entry,
-          {
-            '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
-            types: target.types!.replace('./dist/', `./dist/${name}/`),
-            ...(name !== 'cli' && name !== 'files' && { node: bundle }),
-            default: target.default!.replace('./dist/', `./dist/${name}/`),
-          },
-        ]
-      })
+    return Object.entries(manifestOf(folder).exports ?? {}).map(([own, target]) => {
+      // These entries are at the top, like a transport.
+      const isAtTop = name === 'core' || ['./langgraph', './postgres', './react', './http-client'].includes(own)
+      const entry = isAtTop ? own : `./${name}${own.slice(1)}`
+      const bundle = `./dist/node/${entry.slice(2).replaceAll('/', '-') || 'index'}.js`
+      return [
+        entry,
+        {
+          '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
+          types: target.types!.replace('./dist/', `./dist/${name}/`),
+          ...(name !== 'cli' && name !== 'files' && { node: bundle }),
+          default: target.default!.replace('./dist/', `./dist/${name}/`),
+        },
+      ]
+    })
   })
   const outside = manifests.flatMap((manifest) => Object.entries(manifest.dependencies))
 

@@ -91,11 +91,11 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres|\/internal)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|pg|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres|\/internal)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|pg|node:.*)$/.test(
         specifier,
       ),
     wayOut:
-      'cli imports @troupe/core, console, data, files, server, testkit and transport-ws, commander, edn-data, lossless-json, pg and node: only',
+      'cli imports @troupe/core, console, data, files, server, testkit and transport-ws, commander, edn-data, pg and node: only',
   },
   testkit: {
     allowed: (specifier) => !specifier.startsWith('ws') && !specifier.startsWith('rxjs') && isTestkitSibling(specifier),

@@ -1,7 +1,7 @@
 import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { MEMBERSHIP_BY_SEEDS, Settings } from './settings.ts'
+import { Settings } from './settings.ts'
 import { planStoredNode } from './stored-node.ts'
 
 /** @param lists the names of each node's seeds, which a test may change between its runs */
@@ -13,7 +13,7 @@ function clusterOf(lists) {
     world.add(name, (node) => {
       const seeds = [...lists[name]].map((seed) => addressOf(node, seed))
       const log = (_level, _path, line) => void lines.push(line)
-      return node.createSystem({ seeds, membership: MEMBERSHIP_BY_SEEDS, [HAS_STATED_SEEDS]: true, log })
+      return node.createSystem({ seeds, membership: true, [HAS_STATED_SEEDS]: true, log })
     })
   const upOn = (name) =>
     world.nodes
@@ -96,7 +96,7 @@ test('a node that lists only itself starts, also under another name', async (t) 
       listen: (...args) => transport.listen(...args),
       close: () => transport.close(),
     }
-    const membership = MEMBERSHIP_BY_SEEDS
+    const membership = true
     return node.createSystem({
       seeds: ['sim://alias'],
       transport: aliased,

@@ -1,6 +1,5 @@
 import { isIP, isIPv6 } from 'node:net'
-import { AddressInUseError, InvalidOptionError, ListenError, type MembershipOptions } from '@troupe/core'
-import { BY_MAJORITY_OF_SEEDS } from '@troupe/core/hooks/internal'
+import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
 import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
@@ -263,9 +262,6 @@ export class Settings {
 function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1')
 }
-
-/** Only a majority of a node's seeds may bootstrap, so that there is only one cluster. Members need not have the same seeds. */
-export const MEMBERSHIP_BY_SEEDS = { [BY_MAJORITY_OF_SEEDS]: true } as MembershipOptions
 
 /** Splits at commas and white space. */
 export function listOf(text: string | undefined): string[] {

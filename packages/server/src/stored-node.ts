@@ -8,7 +8,7 @@ import { startBackups } from './backups.ts'
 import { warnOfFormerFolders } from './former-folders.ts'
 import type { LaunchPlan } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
-import { type Endpoint, listenError, MEMBERSHIP_BY_SEEDS, type Settings } from './settings.ts'
+import { type Endpoint, listenError, type Settings } from './settings.ts'
 import { followTlsFiles, type NodeTls } from './tls-files.ts'
 
 /** The values in which the nodes of `startServer` and `startNode` differ. */
@@ -43,7 +43,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       name: settings.name(`${hostname()}-${port}`),
       transport,
       ...(engine !== undefined && { membership: engine.membership }),
-      ...(seeds.length > 0 && { seeds, membership: MEMBERSHIP_BY_SEEDS }),
+      ...(seeds.length > 0 && { seeds, membership: true }),
       ...((settings.has('SEEDS') || options.seeds !== undefined) && { [HAS_STATED_SEEDS]: true }),
       ...(secret !== undefined && { secret }),
       ...options,

@@ -1,7 +1,7 @@
 // [slow]
 import { protocol } from '@troupe/core'
 import { internalsOf, statusParts } from '@troupe/core/internal'
-import { entities, entity, keyspace, multiWriter, store } from '@troupe/data'
+import { entities, entity, keyspace, MultiWriter, store } from '@troupe/data'
 import { replicaGroup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import { queue, workflow, workflows } from '@troupe/workflows'
@@ -92,7 +92,7 @@ test('a lone node is healthy, with the notice that it has the only replica', asy
 })
 
 test('the verdict says when acknowledged writes are on one node only, and names the node that lags', async (t) => {
-  const open = (system) => keyspace(system, 'rows', { shards: 1, replicate: multiWriter({ copies: 2 }) })
+  const open = (system) => keyspace(system, 'rows', { shards: 1, replicate: new MultiWriter({ copies: 2 }) })
   const { world, on, faults } = await start([...'abc'], open)
   const { nodes } = await world.during(on.a.status())
   const [observer, backup] = nodes.filter(({ copies }) => copies > 0).map(({ name }) => name)
@@ -309,7 +309,7 @@ test('a rolling update that drops types has no fault of the store, and the verdi
   const { world, faults } = await start([...'abc'], (system) => {
     keyspace(system, 'rows', { shards: 1 })
     if (isOld) keyspace(system, 'kept', { shards: 1 })
-    if (isOld) keyspace(system, 'merged', { shards: 1, replicate: multiWriter() })
+    if (isOld) keyspace(system, 'merged', { shards: 1, replicate: new MultiWriter() })
   })
   await world.advance(10_000)
   isOld = false

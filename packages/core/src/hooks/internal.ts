@@ -36,7 +36,7 @@ export type { RetryOptions } from '../system/retry.ts'
 
 // For server
 
-export { BY_MAJORITY_OF_SEEDS, HAS_STATED_SEEDS, majorityOfSeeds } from '../cluster/membership/options.ts'
+export { HAS_STATED_SEEDS, majorityOfSeeds } from '../cluster/membership/options.ts'
 export { editDistance } from '../options.ts'
 export type { Call } from '../remoting/clients/access.ts'
 export type { AdmittedRequest, Arrival, RequestAdmission } from '../remoting/clients/requests.ts'

@@ -1,6 +1,7 @@
 import { hash } from 'node:crypto'
 import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
-import { consensus, type Keyspace, keyspace, type Partition, RevisionConflictError } from '@troupe/data'
+import { type Keyspace, keyspace, type Partition, RevisionConflictError } from '@troupe/data'
+import { Majority } from '@troupe/strategies/replication'
 import type { Manifest } from '../model/manifest.ts'
 
 /** Short texts that users attach to a file or a folder, by name: pairs, because any text may be a name. */
@@ -135,7 +136,7 @@ const TOGETHER: Partition = { name: 'together', isOrdered: true, positionOf: () 
 
 /** Joins names that lie in the node's `store`, like its other data. @param copies default: that of the store */
 export function joinStoredNames(system: ActorSystem, holdsCopies: boolean, copies?: number): Keyspace<NameRow> {
-  const replication = copies === undefined ? {} : { replicate: consensus({ copies }) }
+  const replication = copies === undefined ? {} : { replicate: new Majority({ copies }) }
   const options = { partition: TOGETHER, shards: 1, holdsCopies, ...replication }
   try {
     return keyspace<NameRow>(system, 'files', { ...options, maxShardBytes: Number.MAX_SAFE_INTEGER })

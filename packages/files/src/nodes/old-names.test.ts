@@ -1,4 +1,5 @@
 // [slow] [release] [real time]
+
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -6,7 +7,8 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { consensus, keyspace } from '@troupe/data'
+import { keyspace } from '@troupe/data'
+import { Majority } from '@troupe/strategies/replication'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import { BlockDisk } from '../blocks/block-disk.ts'
@@ -33,7 +35,7 @@ async function writeFormat4(folder) {
       log: false,
     })
     const disk = nodeDisk(join(folder, name, 'keyspace'))
-    const names = keyspace(system, 'names', { partition, replicate: consensus({ copies: 5 }), shards: 1, disk })
+    const names = keyspace(system, 'names', { partition, replicate: new Majority({ copies: 5 }), shards: 1, disk })
     startStorage(system, { names, blocks: await BlockDisk.open(join(folder, name, 'blocks')) })
     return { system, names }
   }

@@ -1,7 +1,6 @@
 import { type ActorSystem, actor, protocol, type Ref } from '@troupe/core'
 import { balancer, LeastLoaded, node as serviceNode } from '@troupe/strategies/balancing'
 import type { DrillOptions, SimulatedNode } from '@troupe/testkit'
-import { MEMBERSHIP_BY_SEEDS } from '../../../../packages/server/src/settings.ts'
 import { joinCluster } from '../program.ts'
 
 const RENDER_MS = 100
@@ -32,7 +31,7 @@ export function balanced(
 export function balancedBySettings(): DrillOptions<Ref<Thumbnails>> {
   const program = balanced((node) => {
     const seeds = [node.address, ...node.others]
-    return joinCluster(node, { seeds, membership: MEMBERSHIP_BY_SEEDS })
+    return joinCluster(node, { seeds, membership: true })
   })
   return { ...program, perSecond: 2 }
 }

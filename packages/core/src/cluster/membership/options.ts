@@ -51,8 +51,6 @@ export interface TableMembershipOptions extends MembershipOptions {
   readonly idleLinkMs?: number
 }
 
-export const BY_MAJORITY_OF_SEEDS: unique symbol = Symbol.for('troupe.byMajorityOfSeeds')
-
 /** The key of an internal option of a system: its seeds are stated, not guessed, so it may wait for those very nodes. */
 export const HAS_STATED_SEEDS: unique symbol = Symbol.for('troupe.hasStatedSeeds')
 
