@@ -1,6 +1,7 @@
 // [slow] [release] [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
-import { appearInConsole, type ClusterView, serveConsole } from '@troupe/console'
+import { appearInConsole, serveConsole } from '@troupe/console'
+import type { ClusterView } from '@troupe/console/internal'
 import { createSystem, realRuntime } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
 import { entities, memoryEngine, store } from '@troupe/data'

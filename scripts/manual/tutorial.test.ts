@@ -8,11 +8,11 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import type { ClusterView } from '@troupe/console/internal'
 import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
 import { codeOf, type Files, projectOf } from '@troupe/test-tools/page-code'
 import test, { type ExecutionContext } from 'ava'
-import type { ClusterView } from '../../packages/console/src/index.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const run = promisify(execFile)

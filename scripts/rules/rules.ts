@@ -41,7 +41,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'core imports no sibling; define the contract in core and let the sibling implement it',
   },
   'transport-memory': {
-    allowed: (specifier) => specifier === '@troupe/core',
+    allowed: (specifier) => /^@troupe\/core(\/internal)?$/.test(specifier),
     wayOut: 'this transport imports @troupe/core only',
   },
   'transport-ws': {
@@ -78,7 +78,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   server: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/internal)?|transport-ws)|aws4fetch|saxes|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|(console|data)(\/internal)?|transport-ws)|aws4fetch|saxes|node:.*)$/.test(
         specifier,
       ),
     wayOut: 'server imports @troupe/core, console, data and transport-ws, aws4fetch, saxes and node: only',
@@ -91,7 +91,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres|\/internal)?|(files|server)(\/internal)?|testkit|transport-ws)|commander|edn-data|pg|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console(\/internal)?|data(\/postgres|\/internal)?|(files|server)(\/internal)?|testkit(\/internal)?|transport-ws)|commander|edn-data|pg|node:.*)$/.test(
         specifier,
       ),
     wayOut:
@@ -123,7 +123,7 @@ export function directions(sources: readonly Source[]): string[] {
       } else if (isTest(source.path)) {
         // anything
       } else if (ADAPTERS.has(source.path)) {
-        if (specifier.startsWith('@troupe/') && specifier !== '@troupe/core')
+        if (specifier.startsWith('@troupe/') && !/^@troupe\/core(\/internal)?$/.test(specifier))
           report(line, `an adapter imports ${specifier}; of ours it may import @troupe/core only`)
       } else if (direction === undefined)
         report(line, `packages/${name} has no line in DIRECTIONS; add one to scripts/rules/rules.ts`)

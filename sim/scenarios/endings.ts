@@ -1,13 +1,5 @@
-import {
-  type Actor,
-  actor,
-  type Context,
-  oneForOne,
-  protocol,
-  type Ref,
-  StaleContextError,
-  type SystemEvent,
-} from '@troupe/core'
+import { type Actor, actor, type Context, oneForOne, protocol, type Ref, type SystemEvent } from '@troupe/core'
+import { StaleContextError } from '@troupe/core/hooks/internal'
 import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
 

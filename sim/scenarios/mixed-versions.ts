@@ -1,4 +1,5 @@
-import { DIALECT, type Dialect } from '@troupe/core/testing'
+import type { Dialect } from '@troupe/core/testing'
+import { DIALECT } from '@troupe/core/testing/internal'
 import { type SimulatedNode, scenario } from '@troupe/testkit'
 import { remoteWatch, startWatching } from './remote-watch.ts'
 

@@ -3,13 +3,13 @@ import {
   AskError,
   actor,
   bounded,
-  FrameTooLargeError,
   keepLeaseHolder,
   protocol,
   type Ref,
   type SystemEvent,
   type Terminated,
 } from '@troupe/core'
+import { FrameTooLargeError } from '@troupe/core/hooks/internal'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { isGate, isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'

@@ -1,8 +1,9 @@
 /** Runs the behaviour contract of actors in the browser that loads this file. Nodes run the same contract. */
 
+import { behaviourContract } from '@troupe/core/testing/internal'
 import { stringify } from 'fast-check'
 import { createSystem } from 'troupe/client'
-import { type Assertions, behaviourContract, type TestFunction } from 'troupe/testing'
+import type { Assertions, TestFunction } from 'troupe/testing'
 
 const promises: (readonly [title: string, run: (t: Assertions) => Promise<void>])[] = []
 const declare = (title: string, run: (t: Assertions) => Promise<void>): void => void promises.push([title, run])

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { text as textOf } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterView, NodeReport } from '@troupe/console'
+import type { ClusterView, NodeReport } from '@troupe/console/internal'
 import { consoleAddress, type NodeOptions } from './console-address.ts'
 import { CommandError, FAILED, plain, type Terminal, UNREACHABLE } from './terminal.ts'
 

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseEnv } from 'node:util'
-import type { ClusterView } from '@troupe/console'
+import type { ClusterView } from '@troupe/console/internal'
 import { freePort } from '@troupe/test-tools/free-port'
 import { nodeOptions } from '@troupe/test-tools/node-options'
 import { projectOf } from '@troupe/test-tools/page-code'

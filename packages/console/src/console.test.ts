@@ -23,18 +23,12 @@ import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/build/embed-console.mjs'
 import { nodeAgent } from './agent.ts'
+import type { ClusterView } from './cluster-view.ts'
 import type { EntityRow, EntityView } from './entities.ts'
 import { files } from './files.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
 import { History } from './history.ts'
-import {
-  appearInConsole,
-  type CheckResult,
-  type ClusterView,
-  type ConsoleOptions,
-  faultsOf,
-  serveConsole,
-} from './index.ts'
+import { appearInConsole, type CheckResult, type ConsoleOptions, faultsOf, serveConsole } from './index.ts'
 
 const ASK = { timeoutMs: 60_000 } as const
 

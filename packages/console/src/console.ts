@@ -1,16 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
-import {
-  type ActorSystem,
-  type AnyRef,
-  AskError,
-  checkOptions,
-  InvalidOptionError,
-  is,
-  type Ref,
-  TroupeError,
-} from '@troupe/core'
-import { checkSystem, nodeOf, statusParts, statusVerdict, within } from '@troupe/core/internal'
+import { type ActorSystem, type AnyRef, AskError, InvalidOptionError, type Ref, TroupeError } from '@troupe/core'
+import { checkOptions, checkSystem, is, nodeOf, statusParts, statusVerdict, within } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'

@@ -12,7 +12,7 @@ export type { StopOptions } from './actor/cell/life.ts'
 export type { Actor, Context, FindOptions, SpawnArgs, SpawnOptions } from './actor/context.ts'
 export type { DeadLetter, DeadLetterReason } from './actor/dead-letter.ts'
 export { fixedRate } from './actor/fixed-rate.ts'
-export { consoleSink, type FieldLogger, type Logger, type LogLevel, type LogSink } from './actor/logger.ts'
+export type { FieldLogger, Logger, LogLevel, LogSink } from './actor/logger.ts'
 export type { ChildFailed, Deferred, Forwarded } from './actor/protocol.ts'
 export {
   type Answer,
@@ -26,13 +26,12 @@ export {
   protocol,
   type Reply,
 } from './actor/protocol.ts'
-export { queuedFor } from './actor/queued-for.ts'
 export type { AnyRef, Ref } from './actor/ref.ts'
 export type { KeyedTimer } from './actor/timer.ts'
 export type { Terminated } from './actor/watcher.ts'
 export { type Discovery, type MemorySeeds, memorySeeds, staticSeeds } from './cluster/discovery/discovery.ts'
 export type { MembershipOptions, TableMembershipOptions } from './cluster/membership/options.ts'
-export { type ClusterLease, type MemoryLease, memoryLease } from './cluster/split-brain/lease.ts'
+export type { ClusterLease } from './cluster/split-brain/lease.ts'
 export {
   downAll,
   type KeepLeaseHolderOptions,
@@ -45,43 +44,18 @@ export {
   type SplitView,
   staticQuorum,
 } from './cluster/split-brain/split-brain.ts'
-export { DataCodec } from './codec/cbor.ts'
+export type { DataCodec } from './codec/cbor.ts'
 export { createSystem } from './create-system.ts'
 export type { TerminationReason } from './errors.ts'
-export {
-  ActorFailedError,
-  FrameTooLargeError,
-  HandlerOverdueError,
-  InvalidOptionError,
-  LinkedActorError,
-  MailboxFullError,
-  MalformedFrameError,
-  NameTakenError,
-  NoHandlersError,
-  NoMessageError,
-  NotReadyError,
-  NotSerializableError,
-  ReplyError,
-  ServiceNotFoundError,
-  StaleContextError,
-  StashFullError,
-  SystemStoppedError,
-  TroupeError,
-  UnexpectedStopError,
-  UnknownOptionError,
-} from './errors.ts'
+export { ActorFailedError, InvalidOptionError, ReplyError, TroupeError, UnknownOptionError } from './errors.ts'
 export { type BoundedOptions, bounded, type Overflow } from './mailbox/bounded.ts'
 export type { Mailbox, MailboxStrategy, MessageBacking, MessageHead, Pushed } from './mailbox/mailbox.ts'
 export { type PriorityOptions, priority } from './mailbox/priority.ts'
-export { checkOptions, is, type OptionCheck, requireOptions } from './options.ts'
 export type { Visitor } from './remoting/clients/admission.ts'
 export { type ExposeOptions, type Exposure, exposed } from './remoting/clients/exposure.ts'
 export { askAll, tellAll } from './remoting/outbound/fan-out.ts'
 export type { Peer, PeerEvent, RemoteStats } from './remoting/peers/peer.ts'
-export { checksum } from './remoting/wire/seal.ts'
 export {
-  checkExtent,
-  checkFileName,
   type Disk,
   DiskFailedError,
   type DiskFile,
@@ -90,14 +64,12 @@ export {
   FileClosedError,
   FileInUseError,
   FileNotFoundError,
-  NewerFormatError,
   type OpenOptions,
-  Serial,
 } from './runtime/disk.ts'
 export { type DispatchStrategy, randomDispatch } from './runtime/dispatcher.ts'
 export { realRuntime } from './runtime/host.ts'
 export type { Memory, MemoryUse } from './runtime/memory.ts'
-export { drawBelow, hash32, type Random, SeededRandom } from './runtime/random.ts'
+export { hash32, type Random, SeededRandom } from './runtime/random.ts'
 export type { Cancellable, Clock, Runtime, Scheduler } from './runtime/runtime.ts'
 export type { Signals } from './runtime/signals.ts'
 export {
@@ -135,13 +107,5 @@ export type { SystemStats } from './system/reports.ts'
 export { type SharedSystemOptions, sharedSystem } from './system/shared-system.ts'
 export type { StopPhase, StopTaskFailed } from './system/stop-phases.ts'
 export type { CreateSystemOptions } from './system-options.ts'
-export {
-  AddressInUseError,
-  DialError,
-  ListenError,
-  NotListeningError,
-  OpenListenerError,
-  ProtocolMismatchError,
-  RefusedError,
-} from './transport/link-errors.ts'
+export { AddressInUseError, DialError, ListenError } from './transport/link-errors.ts'
 export type { CloseCode, Link, LinkHandlers, LinkRequest, Transport } from './transport/transport.ts'

@@ -16,10 +16,10 @@ export { resumeTrace } from './actor/cell/tracing.ts'
 export { type Handler, handlerOf, query, roleOf } from './actor/handler-roles.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { ActorRef, nodeOf } from './actor/ref.ts'
-export { resumeAfterWork } from './supervision/strategies.ts'
 
 // Links, peers and clients
 
+export { DataCodec } from './codec/cbor.ts'
 export { lostClassIn } from './codec/lost-class.ts'
 export { AccessError } from './remoting/clients/access.ts'
 export { type Facade, type FacadeRequest, JOB_OPTIONS, type RequestedJob } from './remoting/clients/exposure.ts'
@@ -28,7 +28,9 @@ export { refuseWorkOptions, WORK_OPTIONS } from './remoting/clients/work-options
 export { clientUid } from './remoting/handshake/proofs.ts'
 export { carriedMsOf, lagOf, overdueMs, patiently, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
+export { checksum } from './remoting/wire/seal.ts'
 export type { CertificateRefusal } from './transport/certificate-refusals.ts'
+export { NotListeningError } from './transport/link-errors.ts'
 export { sparingUnused } from './transport/unused-connections.ts'
 export { wrapEmit } from './transport/wrap-emit.ts'
 
@@ -36,7 +38,7 @@ export { wrapEmit } from './transport/wrap-emit.ts'
 
 export { Admission } from './runtime/admission.ts'
 export { backoffMs } from './runtime/backoff.ts'
-export { isShortage } from './runtime/disk.ts'
+export { isShortage, NewerFormatError, Serial } from './runtime/disk.ts'
 export { lostVariables } from './runtime/environment.ts'
 export { power } from './runtime/power.ts'
 export { RenewedMap, renewed } from './runtime/renewed.ts'
@@ -65,5 +67,17 @@ export { within } from './system/time-limit.ts'
 
 // Errors and options
 
-export { assert, isOverloaded, isRetryable, read, textsOf, toError } from './errors.ts'
-export { defined } from './options.ts'
+export {
+  assert,
+  isOverloaded,
+  isRetryable,
+  NoHandlersError,
+  NotSerializableError,
+  read,
+  ServiceNotFoundError,
+  StashFullError,
+  SystemStoppedError,
+  textsOf,
+  toError,
+} from './errors.ts'
+export { checkOptions, defined, is, type OptionCheck, requireOptions } from './options.ts'

@@ -1,12 +1,4 @@
-export {
-  ActorEndedError,
-  type IntoOptions,
-  into,
-  type ObserveOptions,
-  observe,
-  type Told,
-  ValuesLostError,
-} from './rx/observe.ts'
+export { type IntoOptions, into, type ObserveOptions, observe, type Told, ValuesLostError } from './rx/observe.ts'
 export {
   type Output,
   type OutputName,

@@ -1,3 +1,2 @@
-export { ThreadExitedError } from './threads/errors.ts'
 export { transfer } from './threads/payloads.ts'
 export { type ThreadOptions, threaded } from './threads/threaded.ts'

@@ -46,14 +46,7 @@ export { finishing, type JobContext, job, query } from './entities/api/handlers.
 export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export type { EntityGate } from './entities/format/gate-protocol.ts'
 export type { IndexValue } from './entities/format/sorted-terms.ts'
-export {
-  type EntityAskOptions,
-  type FollowedRef,
-  Live,
-  type LiveObserver,
-  type StreamName,
-  type StreamRow,
-} from './entities/live/live.ts'
+export type { EntityAskOptions, FollowedRef, Live, LiveObserver, StreamName, StreamRow } from './entities/live/live.ts'
 export type {
   EntityListOptions,
   EntityPage,
@@ -76,14 +69,11 @@ export type { Watch } from './keyspace/watch/watch.ts'
 export type { KeyChange } from './keyspace/watch/watcher.ts'
 export type { StoreOptions } from './local/local-data.ts'
 export {
-  BackupError,
-  EngineError,
   KeyspaceFolderError,
   KeyspaceLimitError,
-  KeyspaceOptionsError,
+  type KeyspaceOptionsError,
   KeyspaceUnavailableError,
   RevisionConflictError,
-  WriteRejectedError,
 } from './rows/errors.ts'
 export type {
   ColumnValue,
@@ -110,4 +100,4 @@ export type {
 } from './shards/status.ts'
 export type { DroppedType, OutboxBacklog } from './shards/views.ts'
 export type { RemoveOptions } from './store/removal.ts'
-export { Store, type StoreStatus, store } from './store/store.ts'
+export { type Store, type StoreStatus, store } from './store/store.ts'

@@ -1,4 +1,5 @@
-import { type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { type ActorSystem, InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { type Blocks, MemoryBlocks } from './blocks/blocks.ts'

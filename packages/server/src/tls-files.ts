@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type { CertificateView } from '@troupe/console'
+import type { CertificateView } from '@troupe/console/internal'
 import type { ActorSystem } from '@troupe/core'
 import { statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { TlsOptions, WebSocketTransport } from '@troupe/transport-ws'

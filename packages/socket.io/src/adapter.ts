@@ -3,17 +3,14 @@ import {
   type ActorSystem,
   actor,
   alwaysResume,
-  checkOptions,
   InvalidOptionError,
-  is,
   type Protocol,
   protocol,
   type Ref,
-  SystemStoppedError,
   type Terminated,
 } from '@troupe/core'
 import { watchServices } from '@troupe/core/cluster'
-import { checkSystem, warnLimited } from '@troupe/core/internal'
+import { checkOptions, checkSystem, is, SystemStoppedError, warnLimited } from '@troupe/core/internal'
 import {
   type Adapter,
   type BroadcastFlags,

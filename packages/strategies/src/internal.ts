@@ -1,7 +1,7 @@
 // For the other packages of Troupe: these may change with any version.
 
 export { DivergedError } from './consensus/raft/core/raft-log.ts'
-export { ResultsDifferError } from './consensus/raft/errors.ts'
+export { HistoryLostError, RaftStorageDamagedError, ResultsDifferError } from './consensus/raft/errors.ts'
 export type { Damage } from './consensus/raft/salvage/damage.ts'
 export { historyOf, replayHistory, type SalvagedHistory } from './consensus/raft/salvage/replay.ts'
 export { SalvagedLog } from './consensus/raft/salvage/salvaged-log.ts'
@@ -11,5 +11,6 @@ export { intactBytesOf } from './consensus/raft/storage/file-record.ts'
 export { SectionedRaftLog } from './consensus/raft/storage/sections.ts'
 export { SyncedFile } from './consensus/raft/storage/synced-file.ts'
 export { LmdbMissingError } from './lmdb-missing.ts'
+export { QuorumRegister } from './replication/quorum-register.ts'
 export { type BuiltInReplication, isBuiltIn } from './replication/strategy.ts'
 export { isZone, machineOf, overlapOf, storeZone } from './topology.ts'

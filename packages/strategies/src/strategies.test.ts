@@ -34,17 +34,9 @@ import * as memcached from './caching/stores/memcached.ts'
 import { MemoryStore } from './caching/stores/memory.ts'
 import * as redis from './caching/stores/redis.ts'
 import { paxosAcceptor } from './consensus/paxos/acceptor.ts'
-import {
-  activePassive,
-  activePassiveGuarantee,
-  Fence,
-  type Fenced,
-  fenced,
-  type Grant,
-  type Lease,
-  lease,
-  StaleEpochError,
-} from './failover/index.ts'
+import { activePassiveGuarantee } from './failover/active-passive.ts'
+import { Fence, StaleEpochError } from './failover/fence.ts'
+import { activePassive, type Fenced, fenced, type Grant, type Lease, lease } from './failover/index.ts'
 import * as strategies from './index.ts'
 import { registerReplica } from './replication/quorum-register.ts'
 import {

@@ -8,13 +8,13 @@ import {
   type Context,
   createSystem,
   inspect,
-  NoHandlersError,
   oneForOne,
   protocol,
   type Ref,
   stopOnFailure,
   type Terminated,
 } from '@troupe/core'
+import { NoHandlersError } from '@troupe/core/internal'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import { probe } from './actor-probe.ts'

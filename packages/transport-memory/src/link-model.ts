@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal'
 
 /** How the links of one direction behave. Chances are per frame, in millionths. */
 export interface LinkModel {

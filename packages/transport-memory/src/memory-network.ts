@@ -1,17 +1,15 @@
 import {
   AddressInUseError,
   type CloseCode,
-  checkOptions,
   DialError,
   InvalidOptionError,
-  is,
   type Link,
   type LinkHandlers,
-  NotListeningError,
   type Runtime,
   type Scheduler,
   type Transport,
 } from '@troupe/core'
+import { checkOptions, is, NotListeningError } from '@troupe/core/internal'
 
 /** A network inside one process, whose connections can be cut. Addresses are complete: `memory://a`. */
 export interface MemoryNetwork {

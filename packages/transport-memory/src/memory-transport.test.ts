@@ -1,5 +1,6 @@
 import { DialError, InvalidOptionError, type Link, UnknownOptionError } from '@troupe/core'
-import { LinkRecorder, type ManualRuntime, manualRuntime, transportContract } from '@troupe/core/testing'
+import { type ManualRuntime, manualRuntime, transportContract } from '@troupe/core/testing'
+import { LinkRecorder } from '@troupe/core/testing/internal'
 import test from 'ava'
 import { type MemoryNetwork, memoryNetwork, memoryTransport } from './index.ts'
 

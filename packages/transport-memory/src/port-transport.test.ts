@@ -1,7 +1,8 @@
 // [slow] [real time]
 import { Worker } from 'node:worker_threads'
 import { createSystem, protocol } from '@troupe/core'
-import { behaviourContract, patient, transportContract } from '@troupe/core/testing'
+import { transportContract } from '@troupe/core/testing'
+import { behaviourContract, patient } from '@troupe/core/testing/internal'
 import test from 'ava'
 import { portTransport } from './port.ts'
 

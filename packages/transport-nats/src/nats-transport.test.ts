@@ -14,7 +14,8 @@ import {
   realRuntime,
   staticSeeds,
 } from '@troupe/core'
-import { behaviourContract, LinkRecorder, patient, transportContract } from '@troupe/core/testing'
+import { transportContract } from '@troupe/core/testing'
+import { behaviourContract, LinkRecorder, patient } from '@troupe/core/testing/internal'
 import { issue } from '@troupe/test-tools/certificates'
 import { freePort } from '@troupe/test-tools/free-port'
 import { hasNatsServer, NatsServer } from '@troupe/test-tools/nats-server'

@@ -5,11 +5,10 @@ import {
   DialError,
   type Link,
   ListenError,
-  NotListeningError,
   type Runtime,
   type Transport,
 } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { NotListeningError, toError } from '@troupe/core/internal'
 import { Broker } from './broker.ts'
 import { type LinkOwner, NatsLink } from './nats-link.ts'
 import { type NatsTransportOptions, type Settings, settingsOf } from './options.ts'

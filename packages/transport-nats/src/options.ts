@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is, type OptionCheck, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import { isName, MAX_NAME_LENGTH } from './wire.ts'
 
 export interface NatsTransportOptions {

@@ -1,16 +1,13 @@
 import {
   type CloseCode,
-  checkOptions,
   DialError,
   InvalidOptionError,
-  is,
   type Link,
   type LinkHandlers,
-  NotListeningError,
-  type OptionCheck,
   type Scheduler,
   type Transport,
 } from '@troupe/core'
+import { checkOptions, is, NotListeningError, type OptionCheck } from '@troupe/core/internal'
 import { closeCode, cut, isWebSocketUrl, PAGE_CODES, wordsFor } from './web-socket.ts'
 
 export interface BrowserTransportOptions {

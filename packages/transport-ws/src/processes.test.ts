@@ -21,7 +21,7 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
-import { patient } from '@troupe/core/testing'
+import { patient } from '@troupe/core/testing/internal'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { freePort } from '@troupe/test-tools/free-port'
 import { slowTest } from '@troupe/test-tools/slow-suite'

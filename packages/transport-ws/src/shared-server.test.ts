@@ -6,7 +6,7 @@ import { createServer as createHttpsServer, request as httpsRequest } from 'node
 import { text } from 'node:stream/consumers'
 import { actor, createSystem, exposed, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
-import { patient } from '@troupe/core/testing'
+import { patient } from '@troupe/core/testing/internal'
 import { makeCertificates } from '@troupe/test-tools/certificates'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'

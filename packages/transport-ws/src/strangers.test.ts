@@ -9,12 +9,11 @@ import {
   DialError,
   InvalidOptionError,
   type Link,
-  OpenListenerError,
-  RefusedError,
   realRuntime,
   type SystemEvent,
 } from '@troupe/core'
-import { patient } from '@troupe/core/testing'
+import { OpenListenerError, RefusedError } from '@troupe/core/hooks/internal'
+import { patient } from '@troupe/core/testing/internal'
 import { type Certificates, issue, makeCertificates } from '@troupe/test-tools/certificates'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'

@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { createSecureContext, type DetailedPeerCertificate } from 'node:tls'
-import { checkOptions, InvalidOptionError, is, type OptionCheck } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, defined, is, type OptionCheck } from '@troupe/core/internal'
 
 /** A certificate with its key, each as PEM in text or bytes. */
 export interface TlsIdentity {

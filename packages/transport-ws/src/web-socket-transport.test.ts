@@ -15,14 +15,8 @@ import {
   UnknownOptionError,
 } from '@troupe/core'
 import { createSystem as createClient } from '@troupe/core/client'
-import {
-  behaviourContract,
-  behaviourProtocols as expose,
-  LinkRecorder,
-  manualRuntime,
-  patient,
-  transportContract,
-} from '@troupe/core/testing'
+import { manualRuntime, transportContract } from '@troupe/core/testing'
+import { behaviourContract, behaviourProtocols as expose, LinkRecorder, patient } from '@troupe/core/testing/internal'
 import { freePort } from '@troupe/test-tools/free-port'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'

@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is, type OptionCheck, requireOptions, type Transport } from '@troupe/core'
+import { InvalidOptionError, type Transport } from '@troupe/core'
+import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import type { WebSocketCounters } from './counters.ts'
 import { NodeTransport, type Settings } from './node-transport.ts'
 import type { HttpServer } from './shared-server.ts'

@@ -1,5 +1,5 @@
-import { type ActorSystem, checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import type { ActorSystem } from '@troupe/core'
+import { checkOptions, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal'
 
 /** The counts of an action on many runs or jobs. */
 export interface Progress {

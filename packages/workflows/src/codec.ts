@@ -1,4 +1,4 @@
-import { DataCodec, NotSerializableError } from '@troupe/core'
+import { DataCodec, NotSerializableError } from '@troupe/core/internal'
 
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
 

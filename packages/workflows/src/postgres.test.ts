@@ -1,7 +1,8 @@
 // [slow] [real time] [release]
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSystem, DataCodec, protocol } from '@troupe/core'
+import { createSystem, protocol } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { keyspace } from '@troupe/data'
 import { outbox, postgres, schemaSql } from '@troupe/data/postgres'
 import { noPgBouncer, noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { HistoryError } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import {
   CHECKERS,
   checkHistory,

@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { parseSeed } from '@troupe/testkit'
+import { parseSeed } from '@troupe/testkit/internal'
 import type { Printer } from '../../../packages/cli/src/simulation/printer.ts'
 import { Progress } from '../../../packages/cli/src/simulation/progress.ts'
 import { overMemory } from './over-memory.ts'

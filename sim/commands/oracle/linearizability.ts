@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type CheckResult, HistoryError } from '@troupe/testkit'
+import type { CheckResult } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import { MODELS } from '../../../packages/cli/src/histories/check-history.ts'
 import { type Format, parseHistory } from '../../../packages/cli/src/histories/history-file.ts'
 

@@ -1,5 +1,6 @@
 import { isMainThread, Worker } from 'node:worker_threads'
-import { parseSeed, type Scenario, Sweep, simulate } from '@troupe/testkit'
+import { type Scenario, simulate } from '@troupe/testkit'
+import { parseSeed, Sweep } from '@troupe/testkit/internal'
 import { scenarioOf } from '../../../packages/cli/src/simulation/worker.ts'
 
 /** Duration of the faults in each run, in virtual ms: long enough for all kinds. */

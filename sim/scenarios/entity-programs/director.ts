@@ -1,5 +1,6 @@
-import { type ActorSystem, actor, type LogSink, protocol, SystemStoppedError } from '@troupe/core'
+import { type ActorSystem, actor, type LogSink, protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
+import { SystemStoppedError } from '@troupe/core/internal'
 import {
   type EngineFault,
   type Entities,

@@ -1,12 +1,5 @@
-import {
-  type ActorSystem,
-  type AnyRef,
-  actor,
-  protocol,
-  type Ref,
-  SystemStoppedError,
-  stopOnFailure,
-} from '@troupe/core'
+import { type ActorSystem, type AnyRef, actor, protocol, type Ref, stopOnFailure } from '@troupe/core'
+import { SystemStoppedError } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
 import type { Interpreted } from './interpreter.ts'
 import type { Journal, Message, Turn } from './journal.ts'

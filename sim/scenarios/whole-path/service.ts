@@ -1,6 +1,6 @@
 /** The program of a node: a service behind a `node`, which uses the caches and the replicas. */
 import { type Actor, AskError, actor, type Deferred, type LogSink, type Protocol, protocol } from '@troupe/core'
-import { DIALECT } from '@troupe/core/testing'
+import { DIALECT } from '@troupe/core/testing/internal'
 import { node as hosted } from '@troupe/strategies/balancing'
 import type { SimulatedNode } from '@troupe/testkit'
 import { startCaches } from './caches.ts'

@@ -1,4 +1,5 @@
-import { type Clock, type ClusterLease, type MemoryLease, memoryLease, type Random } from '@troupe/core'
+import type { Clock, ClusterLease, Random } from '@troupe/core'
+import { type MemoryLease, memoryLease } from '@troupe/core/hooks/internal'
 import type { SimulatedNode } from '@troupe/testkit'
 
 /** Creates the lease of a run. */

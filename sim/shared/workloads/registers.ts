@@ -1,5 +1,6 @@
 import { protocol } from '@troupe/core'
-import { QuorumRegister, type RegisterReplica, registerReplica } from '@troupe/strategies/replication'
+import { QuorumRegister } from '@troupe/strategies/internal'
+import { type RegisterReplica, registerReplica } from '@troupe/strategies/replication'
 import { type Checker, type Scenario, type SimulatedClient, scenario } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
 import { lastRead } from './last-read.ts'

@@ -8,7 +8,6 @@ import {
 } from '@troupe/strategies/replication'
 import {
   type Checker,
-  checkLinearizable,
   type FaultKind,
   type HistoryEvent,
   type Scenario,
@@ -18,6 +17,7 @@ import {
   scenario,
   setModel,
 } from '@troupe/testkit'
+import { checkLinearizable } from '@troupe/testkit/internal'
 import { SITE } from '../faults/network.ts'
 
 /** A list to which clients append numbers. A write returns its number. */

@@ -1,4 +1,4 @@
-import type { ActorRow, ClusterView } from '@troupe/console'
+import type { ActorRow, ClusterView } from '@troupe/console/internal'
 import type { ActorInfo } from '@troupe/core'
 import { ConsoleClient, type NodeOptions, nodeNamed } from '../console-client.ts'
 import { CommandError, DONE, plain, type Terminal, table } from '../terminal.ts'

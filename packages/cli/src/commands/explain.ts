@@ -1,4 +1,4 @@
-import { explain as explained } from '@troupe/console'
+import { explain as explained } from '@troupe/console/internal'
 import { CommandError, DONE, type Terminal } from '../terminal.ts'
 
 /** `troupe explain CODE`: prints the manual's entry for an error code or a dead-letter reason. */

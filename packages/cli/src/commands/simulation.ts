@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HistoryError } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import { checkHistory, describe, type HistoryOptions } from '../histories/check-history.ts'
 import { exactJson } from '../histories/edn.ts'
 import { simulateScenario } from '../simulation/explore.ts'

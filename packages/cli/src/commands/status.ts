@@ -1,4 +1,5 @@
-import type { ClusterView, Fault, KeyspaceView, NodeReport, QueueTotals } from '@troupe/console'
+import type { Fault, QueueTotals } from '@troupe/console'
+import type { ClusterView, NodeReport } from '@troupe/console/internal'
 import {
   backlogOf,
   counted,
@@ -10,6 +11,7 @@ import {
   replicaGroupsOf,
   type SurveyedNode,
 } from '@troupe/console/internal'
+import type { KeyspaceView } from '@troupe/data/internal'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 

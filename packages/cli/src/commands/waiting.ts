@@ -1,5 +1,6 @@
 // `troupe waiting`.
-import type { ClusterView, Progress } from '@troupe/console'
+import type { Progress } from '@troupe/console'
+import type { ClusterView } from '@troupe/console/internal'
 import { counted, type WaitingRuns, type WaitingView, waitingOf } from '@troupe/console/internal'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'

@@ -1,4 +1,4 @@
-import type { EventRow } from '@troupe/console'
+import type { EventRow } from '@troupe/console/internal'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CommandError, coloured, DONE, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
 

@@ -1,6 +1,7 @@
 // `troupe workflows` and `troupe queues`.
 import { randomUUID } from 'node:crypto'
-import type { JobInfo, Progress, QueueTotals, RunRow, RunView, Schedule } from '@troupe/console'
+import type { JobInfo, Progress, QueueTotals, Schedule } from '@troupe/console'
+import type { RunRow, RunView } from '@troupe/console/internal'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'

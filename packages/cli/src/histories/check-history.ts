@@ -5,7 +5,6 @@ import {
   convergence,
   counterInterval,
   counterModel,
-  HistoryError,
   type HistoryEvent,
   historyDiagram,
   keyValueModel,
@@ -18,6 +17,7 @@ import {
   setModel,
   versionedSessions,
 } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import { unknown } from '../simulation/options.ts'
 import { UsageError } from '../simulation/printer.ts'
 import { readTextFile } from '../text-file.ts'

@@ -1,4 +1,4 @@
-import { HistoryError } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import { parseEDNString } from 'edn-data'
 
 /** A value of an EDN text. */

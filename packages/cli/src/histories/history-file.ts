@@ -1,5 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
-import { HistoryError, type HistoryEvent, readHistory } from '@troupe/testkit'
+import { type HistoryEvent, readHistory } from '@troupe/testkit'
+import { HistoryError } from '@troupe/testkit/internal'
 import { nameOf, readEdn } from './edn.ts'
 
 /** The formats of a history: JSON lines, EDN as Jepsen and Knossos write it, and the log of Jepsen. */

@@ -1,16 +1,7 @@
 import { constants } from 'node:os'
 import { relative, resolve } from 'node:path'
-import {
-  type Caveat,
-  caveatsOf,
-  type Failure,
-  NO_COVERAGE,
-  type Outcome,
-  type Plan,
-  Sweep,
-  type Traits,
-  type Violation,
-} from '@troupe/testkit'
+import type { Caveat, Failure, Outcome, Plan, Violation } from '@troupe/testkit'
+import { caveatsOf, NO_COVERAGE, Sweep, type Traits } from '@troupe/testkit/internal'
 import type { SimulationOptions } from './options.ts'
 import { exitStatus, INTERRUPTED, NOTHING_TESTED, type Printer, quoted } from './printer.ts'
 import { Progress } from './progress.ts'

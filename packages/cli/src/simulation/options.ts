@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
-import { checkOptions, is, UnknownOptionError } from '@troupe/core'
-import { parseSeed } from '@troupe/testkit'
+import { UnknownOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
+import { parseSeed } from '@troupe/testkit/internal'
 import { UsageError } from './printer.ts'
 
 /** How scenarios are run. */

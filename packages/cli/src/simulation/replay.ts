@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve, sep } from 'node:path'
-import { formatRepro, parseRepro, type Repro, ReproFormatError, type Violation } from '@troupe/testkit'
+import { formatRepro, parseRepro, type Repro, type Violation } from '@troupe/testkit'
+import { ReproFormatError } from '@troupe/testkit/internal'
 import { readTextFile, TextFileError } from '../text-file.ts'
 import type { SimulationOptions } from './options.ts'
 import { exitStatus, type Printer, UsageError } from './printer.ts'

@@ -1,4 +1,5 @@
-import type { Outcome, Repro, ShrinkProgress, Traits, Violation } from '@troupe/testkit'
+import type { Outcome, Repro, ShrinkProgress, Violation } from '@troupe/testkit'
+import type { Traits } from '@troupe/testkit/internal'
 
 /** A task for a worker. It gets one at a time, except for `stop`. */
 export type Task =

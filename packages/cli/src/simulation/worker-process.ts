@@ -1,5 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process'
-import type { Traits } from '@troupe/testkit'
+import type { Traits } from '@troupe/testkit/internal'
 import { UsageError } from './printer.ts'
 import type { Program } from './scenario-file.ts'
 import type { Report, Task } from './tasks.ts'

@@ -1,21 +1,17 @@
 import {
-  checkDeterminism,
   fuzzed,
-  limitsFor,
   type Repro,
   type Run,
   replay,
-  runSeed,
   type Scenario,
   type SimulateOptions,
   shrink,
   simulate,
-  simulateOptions,
   spaceTime,
   timeline,
-  traitsOf,
   writeHistory,
 } from '@troupe/testkit'
+import { checkDeterminism, limitsFor, runSeed, simulateOptions, traitsOf } from '@troupe/testkit/internal'
 import { isNondeterminism, type Report, type RunDetails, type Task } from './tasks.ts'
 
 /** A worker is working if it has used this much CPU time in a period, in ms. */

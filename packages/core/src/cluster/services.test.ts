@@ -6,10 +6,8 @@ import {
   bounded,
   type CreateSystemOptions,
   createSystem,
-  FrameTooLargeError,
   InvalidOptionError,
   type LogSink,
-  NotSerializableError,
   oneForOne,
   protocol,
   type Ref,
@@ -23,7 +21,6 @@ import {
   consumer,
   type DeliveryLog,
   deliveryGuarantee,
-  memoryDeliveryLog,
   producer,
   type SingletonOptions,
   singleton,
@@ -31,10 +28,12 @@ import {
   topics,
 } from '@troupe/core/cluster'
 import { into, type Output, observe, output, peers } from '@troupe/core/rx'
-import { DIALECT } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import { FrameTooLargeError, NotSerializableError } from '../errors.ts'
+import { DIALECT } from '../remoting/wire/dialect.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from '../testing/network/world.ts'
+import { memoryDeliveryLog } from './delivery/log.ts'
 
 interface Desk {
   put: (n: number) => void

@@ -24,6 +24,7 @@ export { bootstrapVotes } from '../cluster/membership/bootstrap-votes.ts'
 export { Deferrals } from '../cluster/membership/deferrals.ts'
 export type { Deferred, MemberChanges, Renewal } from '../cluster/membership/member-table.ts'
 export { SharedPayload } from '../codec/encoded.ts'
+export { NameTakenError, NoMessageError } from '../errors.ts'
 export type { Relay } from '../remoting/clients/access.ts'
 export { RemoteReply } from '../remoting/inbound/answers.ts'
 export type { Association } from '../remoting/peers/association.ts'
@@ -46,6 +47,9 @@ export { mustBeAwaited } from '../system/awaited.ts'
 // For sim
 
 export { remoteIdOf } from '../actor/ref.ts'
+export { memoryDeliveryLog } from '../cluster/delivery/log.ts'
+export { type MemoryLease, memoryLease } from '../cluster/split-brain/lease.ts'
+export { FrameTooLargeError, StaleContextError } from '../errors.ts'
 
 // For strategies
 
@@ -57,22 +61,21 @@ export { isDeclined } from '../actor/ask/replied.ts'
 export { askTimeoutOf, relay } from '../actor/cell/incarnation.ts'
 export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
 export { waitingFor } from '../actor/cell/resources.ts'
-export { isRestarting, overloadOf } from '../actor/queued-for.ts'
+export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
 export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
-export { Cbor } from '../codec/cbor.ts'
-export { arrayOf, kindOf, REFUSED, Tagged, viewItem } from '../codec/forms.ts'
-export { MAX_DEPTH } from '../codec/well-formed.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
 export { whenSilent } from '../remoting/peers/remote-ref.ts'
 export { type DueAsk, type EarlierQueue, LATER_WORK } from '../runtime/admission.ts'
 export { checkFormat } from '../runtime/disk.ts'
 export { RenewedSet } from '../runtime/renewed.ts'
+export { resumeAfterWork } from '../supervision/strategies.ts'
 export { logOf } from '../system/actor-log.ts'
 
 // For testkit
 
+export { checkExtent, checkFileName } from '../runtime/disk.ts'
 export { isInGrace } from '../runtime/grace.ts'
 export { withoutIsolation } from '../runtime/isolation.ts'
 export type { Defect } from '../system/status-parts.ts'
@@ -80,8 +83,13 @@ export type { Defect } from '../system/status-parts.ts'
 // For transport-ws
 
 export { CertificateError } from '../transport/certificate-refusals.ts'
+export { OpenListenerError, RefusedError } from '../transport/link-errors.ts'
 
 // For workflows
 
 export type { WorkSpan } from '../actor/cell/tracing.ts'
 export type { Schema } from '../remoting/clients/exposure.ts'
+
+// For examples
+
+export { drawBelow } from '../runtime/random.ts'

@@ -1,5 +1,5 @@
 // [slow]
-import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
+import { AskError, actor, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import {
@@ -10,6 +10,7 @@ import {
 } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
 import * as fc from 'fast-check'
+import { NotSerializableError } from '../errors.ts'
 import { Kind } from '../testing/network/raw-peer.ts'
 import {
   eventsOf,

@@ -16,10 +16,10 @@ import {
   traceWith,
 } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
-import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import type { Tracer } from '../actor/cell/tracing.ts'
+import { behaviourContract, behaviourProtocols as expose, patient } from '../testing/behaviour-contract.ts'
 
 /** Adds a context to each message, so that all take the code path of traced ones. */
 const everything: Tracer = {

@@ -3,8 +3,8 @@
  * views form a consistent cut at the moment between the two steps. A short write pause makes that likely.
  */
 
-import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
-import { retry, statusParts, warnLimited } from '@troupe/core/internal'
+import { type ActorSystem, AskError } from '@troupe/core'
+import { checkOptions, is, retry, statusParts, warnLimited } from '@troupe/core/internal'
 import { untilKept } from '../dropped/node.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'

@@ -1,6 +1,6 @@
 /** Reads one entity from a backup, and sends it to the node that runs it. `entities/region/restores.ts` is the other side. */
-import { type ActorSystem, AskError, checkOptions, extension, InvalidOptionError, is, ReplyError } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { type ActorSystem, AskError, extension, InvalidOptionError, ReplyError } from '@troupe/core'
+import { checkOptions, is, retry } from '@troupe/core/internal'
 import { entityTypesOf } from '../entities/api/types.ts'
 import { packAlarm } from '../entities/format/alarm.ts'
 import { SUFFIX_LENGTH } from '../entities/format/placed-keys.ts'

@@ -9,7 +9,8 @@
  * | 14..   | the content, in CBOR |
  */
 
-import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checksum, DataCodec, NewerFormatError } from '@troupe/core/internal'
 import { type SavedPage, unpackPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
 import { FORMATS, UNNAMED } from '../shards/versions.ts'

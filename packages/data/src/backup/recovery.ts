@@ -1,4 +1,5 @@
-import { checkOptions, type Disk, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
+import { type Disk, InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, NewerFormatError } from '@troupe/core/internal'
 import { keyspacesIn, MARKER } from '../embedded/folder/node-record.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'

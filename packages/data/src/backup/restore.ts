@@ -9,8 +9,8 @@
  * Another restore starts from step 1, or completes step 3 if that has started.
  */
 
-import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
-import { neverRefused, retry } from '@troupe/core/internal'
+import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
+import { checkOptions, is, neverRefused, retry } from '@troupe/core/internal'
 import type { Growth } from '../embedded/host/growth.ts'
 import { isGettingShards } from '../embedded/placement/first-shards.ts'
 import type { Replication } from '../embedded/replication/replication.ts'

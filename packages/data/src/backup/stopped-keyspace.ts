@@ -1,5 +1,5 @@
-import { type Disk, DiskFailedError, type DiskLock, FileInUseError, NewerFormatError } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { type Disk, DiskFailedError, type DiskLock, FileInUseError } from '@troupe/core'
+import { NewerFormatError, toError } from '@troupe/core/internal'
 import {
   type Damage,
   historyOf,

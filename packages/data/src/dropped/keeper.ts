@@ -1,5 +1,5 @@
-import { type ActorSystem, type AskOptions, actor, alwaysResume, type Disk, Serial } from '@troupe/core'
-import { internalsOf, logRetry, neverRefused, nodeOf } from '@troupe/core/internal'
+import { type ActorSystem, type AskOptions, actor, alwaysResume, type Disk } from '@troupe/core'
+import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/core/internal'
 import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
 import { nodeFolderOf } from '../embedded/folder/node-folder.ts'
 import type { NodeRecord } from '../embedded/folder/node-record.ts'

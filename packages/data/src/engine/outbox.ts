@@ -2,18 +2,8 @@
  * The transactional outbox of an engine. An application inserts calls in its own transactions, and a relay delivers those that have
  * committed. The write that saves the effects of a call also deletes the call, so no outage is long enough to repeat it.
  */
-import {
-  checkOptions,
-  DataCodec,
-  InvalidOptionError,
-  is,
-  type MessageName,
-  type OptionCheck,
-  type Payload,
-  type Protocol,
-  requireOptions,
-} from '@troupe/core'
-import { refuseWorkOptions } from '@troupe/core/internal'
+import { InvalidOptionError, type MessageName, type Payload, type Protocol } from '@troupe/core'
+import { checkOptions, DataCodec, is, type OptionCheck, refuseWorkOptions, requireOptions } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
 

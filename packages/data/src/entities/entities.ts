@@ -1,13 +1,14 @@
+import { type ActorSystem, type AskOptions, type Disk, InvalidOptionError } from '@troupe/core'
 import {
-  type ActorSystem,
-  type AskOptions,
   checkOptions,
-  type Disk,
-  InvalidOptionError,
+  defined,
+  internalsOf,
   is,
+  joinOnce,
+  neverRefused,
   SystemStoppedError,
-} from '@troupe/core'
-import { defined, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
+  statusParts,
+} from '@troupe/core/internal'
 import { isRowsOption } from '../embedded/replicas/row-stores.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'

@@ -1,5 +1,6 @@
-import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
-import { internalsOf, neverRefused, privateData, statusParts } from '@troupe/core/internal'
+import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
+import { NameTakenError } from '@troupe/core/hooks/internal'
+import { checkOptions, internalsOf, is, neverRefused, privateData, statusParts } from '@troupe/core/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Growth } from '../embedded/host/growth.ts'

@@ -22,13 +22,13 @@ import {
   ByRange,
   type KeyChange,
   type Keyspace,
-  KeyspaceLimitError,
   type KeyspaceOptions,
   keyspace,
   type ListOptions,
   RevisionConflictError,
 } from '../index.ts'
 import { KeyvStore } from '../keyv.ts'
+import { KeyspaceLimitError } from '../rows/errors.ts'
 import { lmdbRows } from '../rows/files/lmdb.ts'
 import type { RowsClient } from '../shards/group-client.ts'
 import { firstMap, type Group, type Replica, type ShardMap } from '../shards/shard-map.ts'

@@ -1,9 +1,11 @@
-import { createSystem, InvalidOptionError, NameTakenError, protocol } from '@troupe/core'
+import { createSystem, InvalidOptionError, protocol } from '@troupe/core'
+import { NameTakenError } from '@troupe/core/hooks/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { entities, entity, KeyspaceUnavailableError, keyspace, store } from '../index.ts'
+import { entities, entity, keyspace, store } from '../index.ts'
+import { KeyspaceUnavailableError } from '../rows/errors.ts'
 import { memoryTables } from '../rows/table.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 

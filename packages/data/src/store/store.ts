@@ -1,5 +1,5 @@
-import { type ActorSystem, type AskOptions, type Clock, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { checkSystem, internalsOf, statusParts, storeActions } from '@troupe/core/internal'
+import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
+import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
 import { isZone, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'

@@ -1,15 +1,9 @@
 import { existsSync, mkdirSync, realpathSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import {
-  type ActorSystem,
-  type CreateSystemOptions,
-  checkOptions,
-  createSystem,
-  InvalidOptionError,
-  is,
-} from '@troupe/core'
+import { type ActorSystem, type CreateSystemOptions, createSystem, InvalidOptionError } from '@troupe/core'
 import { majorityOfSeeds } from '@troupe/core/hooks/internal'
+import { checkOptions, is } from '@troupe/core/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { type Environment, secretOf } from '../settings.ts'
 import { addressOf, type ClusterProcess, type Identity, ManagedProcess, type Program } from './cluster-process.ts'

@@ -1,5 +1,6 @@
 import { actor, alwaysRestart, createSystem, type Deferred, oneForOne, protocol, type Ref } from '@troupe/core'
-import { manualRuntime, patient } from '@troupe/core/testing'
+import { manualRuntime } from '@troupe/core/testing'
+import { patient } from '@troupe/core/testing/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { webSocketTransport } from '@troupe/transport-ws'
@@ -7,12 +8,12 @@ import test from 'ava'
 import { within } from '../testing/within.ts'
 import type { BalancerControl } from './balancer.ts'
 import type { BalancerOptions } from './balancer-options.ts'
+import { NodeFullError } from './errors.ts'
 import {
   balancer,
   group,
   HashBalancing,
   LeastConnections,
-  NodeFullError,
   node,
   RetryBudget,
   RoundRobin,

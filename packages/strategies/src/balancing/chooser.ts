@@ -1,5 +1,5 @@
-import { AskError, type AskOptions, type Clock, queuedFor, type Ref } from '@troupe/core'
-import { isRestarting, runUntraced, threadLoadOf } from '@troupe/core/hooks/internal'
+import { AskError, type AskOptions, type Clock, type Ref } from '@troupe/core'
+import { isRestarting, queuedFor, runUntraced, threadLoadOf } from '@troupe/core/hooks/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'

@@ -2,17 +2,6 @@ export { type Balanced, type BalancedOwner, balanced } from './balanced.ts'
 export type { BalancerReport, TargetReport } from './balancer.ts'
 export { type BalancerControl, balancer } from './balancer.ts'
 export type { BalancerOptions } from './balancer-options.ts'
-export {
-  NodeDrainingError,
-  NodeFullError,
-  NoRouteesError,
-  QueueClosedError,
-  QueueFullError,
-  QueueTimeoutError,
-  StrategyFailedError,
-  UnknownControlError,
-} from './errors.ts'
-export { keyOfPayload } from './key-of-payload.ts'
 export { type NodeControl, type NodeOptions, type NodeReport, node } from './node.ts'
 export type { QueueOptions, ShedOptions } from './requests/request-queue.ts'
 export type { HedgeOptions } from './resilience/hedge-delay.ts'

@@ -5,9 +5,7 @@ import {
   alwaysResume,
   type Caller,
   type Context,
-  checkOptions,
   type Deferred,
-  is,
   type Protocol,
   type Ref,
   type Supervision,
@@ -22,7 +20,7 @@ import {
   throughQueue,
   waitingFor,
 } from '@troupe/core/hooks/internal'
-import { askingFor, defined, isOverloaded } from '@troupe/core/internal'
+import { askingFor, checkOptions, defined, is, isOverloaded } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'

@@ -1,4 +1,5 @@
-import { is, type Random } from '@troupe/core'
+import type { Random } from '@troupe/core'
+import { is } from '@troupe/core/internal'
 
 /** A target of requests, as strategies see it. */
 export interface Target {

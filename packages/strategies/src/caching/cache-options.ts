@@ -1,4 +1,4 @@
-import { is, type OptionCheck, requireOptions } from '@troupe/core'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import type { CacheCause } from './cache-protocol.ts'
 import type { Loaded } from './cached.ts'
 import type { ReadStrategy } from './patterns/read-strategy.ts'

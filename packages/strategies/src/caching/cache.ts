@@ -6,10 +6,10 @@ import {
   type Deferred,
   type Handlers,
   InvalidOptionError,
-  is,
   type Protocol,
 } from '@troupe/core'
 import { withReads } from '@troupe/core/hooks/internal'
+import { is } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
 import { areKeys, CACHE_READS, Cache, localVersions, refuseMalformed } from './cache-protocol.ts'

@@ -14,21 +14,13 @@ export {
 } from './paxos/atomic-register.ts'
 export { PaxosRegister, type PaxosRegisterOptions } from './paxos/paxos-register.ts'
 export type { Accepted, Ballot, Change, Changed } from './paxos/proposal.ts'
-export { ConflictLostError, type ProposerRuntime } from './paxos/proposer.ts'
+export type { ProposerRuntime } from './paxos/proposer.ts'
 export { raftBackup, replayRaft, restoreRaft } from './raft/backup.ts'
 export { type RaftClient, type RaftClientOptions, raftClient } from './raft/client-actor.ts'
 export type { Configuration, ConfigurationChange, MemberChange } from './raft/core/configuration.ts'
 export type { SnapshotId } from './raft/core/message.ts'
 export type { Entry, EntryId } from './raft/core/raft-log.ts'
 export type { HardState, Persist, PersistToken, Role, Stored } from './raft/core/ready.ts'
-export {
-  FoundersDifferError,
-  HistoryLostError,
-  LeaderLostError,
-  RaftRefusedError,
-  RaftStorageDamagedError,
-  SessionExpiredError,
-} from './raft/errors.ts'
 export type { RaftEvent } from './raft/events.ts'
 export { type RaftGroup, raftGroup } from './raft/group.ts'
 export type { MachineFiles, MachineOwner } from './raft/machine-files.ts'

@@ -7,15 +7,14 @@ import {
   type Context,
   type Handlers,
   InvalidOptionError,
-  is,
   type Protocol,
   protocol,
   type Ref,
-  requireOptions,
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
 import { relay } from '@troupe/core/hooks/internal'
+import { is, requireOptions } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import type { Guarantee } from '../replication/guarantee.ts'
 

@@ -1,15 +1,6 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  checkOptions,
-  is,
-  type Protocol,
-  relayed,
-  type Supervision,
-  TroupeError,
-} from '@troupe/core'
+import { type Actor, actor, alwaysResume, type Protocol, relayed, type Supervision, TroupeError } from '@troupe/core'
 import { relay } from '@troupe/core/hooks/internal'
+import { checkOptions, is } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import type { AnyProtocol } from '../relay.ts'
 

@@ -1,4 +1,5 @@
-import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import { type Disk, InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { checkStrategy, isBuiltIn, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'

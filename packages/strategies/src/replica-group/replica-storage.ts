@@ -1,4 +1,5 @@
-import { type Disk, NewerFormatError } from '@troupe/core'
+import type { Disk } from '@troupe/core'
+import { NewerFormatError } from '@troupe/core/internal'
 import { diskRaftStorage } from '../consensus/raft/storage/disk.ts'
 import { memoryRaftStorage } from '../consensus/raft/storage/memory.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'

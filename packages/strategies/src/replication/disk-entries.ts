@@ -1,5 +1,6 @@
-import { DataCodec, type Disk, type DiskFile, type DiskLock, FileClosedError, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, type DiskLock, FileClosedError } from '@troupe/core'
 import { checkFormat } from '@troupe/core/hooks/internal'
+import { DataCodec, Serial } from '@troupe/core/internal'
 import { isKnownDurable, recordAt, recordOf } from '../consensus/raft/storage/file-record.ts'
 import { EntriesDamagedError } from './errors.ts'
 import type { EntryStorage } from './kept-entries.ts'

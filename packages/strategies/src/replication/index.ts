@@ -1,5 +1,4 @@
 export { query } from '@troupe/core/internal'
-export { GroupConflictError, GroupUnavailableError } from '../replica-group/errors.ts'
 export type { ReplicaGroup } from '../replica-group/front.ts'
 export {
   checkGroupBackup,
@@ -23,23 +22,19 @@ export type { VersionOptions } from '../replica-group/programs/versions.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'
 export type { ReplicaGroupStatus } from '../replica-group/status.ts'
 export { diskEntries } from './disk-entries.ts'
-export { EntriesDamagedError } from './errors.ts'
 export type { Guarantee } from './guarantee.ts'
 export type { Entries, EntryStorage } from './kept-entries.ts'
 export {
-  QuorumRegister,
   type QuorumRegisterActorOptions,
   type QuorumRegisterOptions,
   quorumRegister,
   Register,
-  type RegisterEntries,
   RegisterReplica,
   type RegisterReplicaOptions,
   type RegisterStorage,
   registerReplica,
 } from './quorum-register.ts'
 export type { RegisterEntry, Stamp } from './register-entry.ts'
-export { NoMajorityError } from './replica-set.ts'
 export type { StateMachine } from './state-machine.ts'
 export {
   Asynchronous,

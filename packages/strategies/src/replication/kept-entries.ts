@@ -1,4 +1,5 @@
-import { type Context, NewerFormatError, oneForOne, type Supervision } from '@troupe/core'
+import { type Context, oneForOne, type Supervision } from '@troupe/core'
+import { NewerFormatError } from '@troupe/core/internal'
 import { checkKey } from '../check-key.ts'
 import { EntriesDamagedError } from './errors.ts'
 

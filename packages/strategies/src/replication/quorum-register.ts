@@ -1,17 +1,5 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  checkOptions,
-  InvalidOptionError,
-  is,
-  type OptionCheck,
-  type Protocol,
-  protocol,
-  type Ref,
-  requireOptions,
-} from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol, type Ref } from '@troupe/core'
+import { checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import type { Guarantee } from './guarantee.ts'
 import { type Entries, type EntryStorage, KeptEntries, unlessEntriesAreWrong } from './kept-entries.ts'

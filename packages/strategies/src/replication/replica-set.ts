@@ -1,12 +1,5 @@
-import {
-  type AskError,
-  InvalidOptionError,
-  is,
-  type OptionCheck,
-  type Ref,
-  requireOptions,
-  TroupeError,
-} from '@troupe/core'
+import { type AskError, InvalidOptionError, type Ref, TroupeError } from '@troupe/core'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 
 /** Refs to replicas, or a function that is called at each operation, if they change. */
 export type Replicas<P> = readonly Ref<P>[] | (() => readonly Ref<P>[])

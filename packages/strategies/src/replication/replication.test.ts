@@ -3,17 +3,16 @@ import {
   type Actor,
   actor,
   createSystem,
-  DataCodec,
   InvalidOptionError,
   type Random,
   type Ref,
   UnknownOptionError,
 } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { anyKey, anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import {
-  checkLinearizable,
   type DiskModel,
   type HistoryEvent,
   type ManualRuntime,
@@ -22,18 +21,13 @@ import {
   SimulatedDisk,
   within,
 } from '@troupe/testkit'
+import { checkLinearizable } from '@troupe/testkit/internal'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { recordOf } from '../consensus/raft/storage/file-record.ts'
-import {
-  diskEntries,
-  NoMajorityError,
-  QuorumRegister,
-  quorumRegister,
-  type RegisterEntry,
-  type RegisterReplica,
-  registerReplica,
-} from './index.ts'
+import { diskEntries, quorumRegister, type RegisterEntry, type RegisterReplica, registerReplica } from './index.ts'
+import { QuorumRegister } from './quorum-register.ts'
+import { NoMajorityError } from './replica-set.ts'
 
 // Entries on disk
 

@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { Guarantee } from './guarantee.ts'
 
 /** Decides how many backups must have a write before it is acknowledged, and states the resulting guarantee. */

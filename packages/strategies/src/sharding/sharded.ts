@@ -1,16 +1,6 @@
-import {
-  type Actor,
-  type AnyRef,
-  actor,
-  alwaysResume,
-  InvalidOptionError,
-  is,
-  type Protocol,
-  type Ref,
-  requireOptions,
-} from '@troupe/core'
+import { type Actor, type AnyRef, actor, alwaysResume, InvalidOptionError, type Protocol, type Ref } from '@troupe/core'
 import { relay, withReads } from '@troupe/core/hooks/internal'
-import { ActorRef, onlyReads } from '@troupe/core/internal'
+import { ActorRef, is, onlyReads, requireOptions } from '@troupe/core/internal'
 import { orRefuse } from '../relay.ts'
 import type { ShardingStrategy } from './strategy.ts'
 

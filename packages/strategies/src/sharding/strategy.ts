@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 
 /** Assigns keys to shards. A strategy is immutable: create another one for other shards. */
 export interface ShardingStrategy {

@@ -1,4 +1,5 @@
-import { type Actor, checkOptions, is, type SpawnOptions } from '@troupe/core'
+import type { Actor, SpawnOptions } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { manualRuntime } from '@troupe/core/testing'
 import type { Alone, StandIn } from './alone.ts'
 import { Stage } from './stage.ts'

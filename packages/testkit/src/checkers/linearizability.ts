@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { Checker, CheckResult } from './checker.ts'
 import { smallestConflict } from './conflict.ts'
 import { byKey, type HistoryEvent, type Operation, onKey, operations } from './history.ts'

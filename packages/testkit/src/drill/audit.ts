@@ -1,6 +1,5 @@
 // Examines a cluster after an event, without load.
-import { is, requireOptions } from '@troupe/core'
-import { statusParts, statusVerdict, toError } from '@troupe/core/internal'
+import { is, requireOptions, statusParts, statusVerdict, toError } from '@troupe/core/internal'
 import type { DrillContext } from './events.ts'
 import type { Instance } from './instance.ts'
 import type { Platform } from './platform.ts'

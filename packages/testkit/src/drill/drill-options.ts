@@ -1,4 +1,5 @@
-import { InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { WorkMeter } from './work-log.ts'
 

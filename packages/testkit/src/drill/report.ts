@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import type { DrillOptions } from './drill-options.ts'
 import type { EventResult, StageName } from './events.ts'
 import type { Request } from './traffic.ts'

@@ -1,5 +1,5 @@
 import { TroupeError } from '@troupe/core'
-import { checkLinkModel } from '@troupe/transport-memory/simulated'
+import { checkLinkModel } from '@troupe/transport-memory/internal'
 import { toJson } from '../json.ts'
 import { isMessageFault, nemesisProblem, passes } from '../nemesis/check-nemesis.ts'
 import type { Run, SimulateOptions } from '../simulation/run.ts'

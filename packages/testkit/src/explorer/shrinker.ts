@@ -1,4 +1,5 @@
-import { type Clock, checkOptions, is, realRuntime } from '@troupe/core'
+import { type Clock, realRuntime } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { Run } from '../simulation/run.ts'
 import type { Scenario } from '../simulation/scenario.ts'
 import { simulate } from '../simulation/simulate.ts'

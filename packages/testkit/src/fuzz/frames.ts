@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { cbor, sealed, sealedBytes, Tagged } from '@troupe/core/testing'
+import { cbor, sealed, sealedBytes, Tagged } from '@troupe/core/testing/internal'
 
 /**
  * One frame in 10,000 is full of small envelopes, up to `MAX_BYTES`. With more of them a run would do nothing else.

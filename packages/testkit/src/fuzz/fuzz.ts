@@ -1,5 +1,5 @@
 import { type Link, SeededRandom, TroupeError } from '@troupe/core'
-import { sealed } from '@troupe/core/testing'
+import { sealed } from '@troupe/core/testing/internal'
 import type { NemesisAction } from '../nemesis/nemesis.ts'
 import type { Scenario } from '../simulation/scenario.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'

@@ -1,4 +1,5 @@
-import { type ActorSystem, AskError, OfferError, ServiceNotFoundError } from '@troupe/core'
+import { type ActorSystem, AskError, OfferError } from '@troupe/core'
+import { ServiceNotFoundError } from '@troupe/core/internal'
 import { crashClass, stackOf } from './crash-class.ts'
 import { Operations } from './operations.ts'
 import type { Scenario } from './scenario.ts'

@@ -1,4 +1,5 @@
-import { AskError, is, requireOptions } from '@troupe/core'
+import { AskError } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 
 /** Requests that arrive at a fixed rate, whether or not the earlier ones have been answered. */
 export interface Load {

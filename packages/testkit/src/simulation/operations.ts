@@ -1,4 +1,5 @@
-import { checkOptions, is, TroupeError } from '@troupe/core'
+import { TroupeError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { HistoryEvent } from '../checkers/history.ts'
 
 /** Options of a recorded operation. */

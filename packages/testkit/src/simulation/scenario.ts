@@ -1,5 +1,6 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
 import type { Checker } from '../checkers/checker.ts'
 import type { HistoryEvent } from '../checkers/history.ts'

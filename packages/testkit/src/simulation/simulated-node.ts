@@ -1,7 +1,8 @@
 import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
-import { createSystemSpeaking, DIALECT, type Dialect, type WorkAtHand, workAtHand } from '@troupe/core/testing'
+import { is, requireOptions } from '@troupe/core/internal'
+import type { Dialect, WorkAtHand } from '@troupe/core/testing'
+import { createSystemSpeaking, DIALECT, workAtHand } from '@troupe/core/testing/internal'
 import type { Mistake } from '../nemesis/fault-options.ts'
 import { NoNodeError } from './simulation-error.ts'
 

@@ -1,5 +1,5 @@
 import { type Cancellable, type Random, type Runtime, randomDispatch, type Scheduler } from '@troupe/core'
-import { nanoidFrom } from '@troupe/core/testing'
+import { nanoidFrom } from '@troupe/core/testing/internal'
 import type { EventLoop } from './event-loop.ts'
 import type { Process } from './process.ts'
 

@@ -1,5 +1,5 @@
 import { withoutIsolation } from '@troupe/core/hooks/internal'
-import { giveUpEncoding } from '@troupe/core/testing'
+import { giveUpEncoding } from '@troupe/core/testing/internal'
 
 interface Script {
   runInContext(context: object, options: { readonly timeout: number }): unknown

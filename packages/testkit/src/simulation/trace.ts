@@ -1,4 +1,4 @@
-import { FrameWords } from '@troupe/core/testing'
+import { FrameWords } from '@troupe/core/testing/internal'
 import type { NetworkEvent } from '@troupe/transport-memory/simulated'
 import type { HistoryEvent } from '../checkers/history.ts'
 import type { DiskEvent } from './disk/disk-event.ts'

@@ -1,5 +1,6 @@
 import { actor, protocol, type Ref, SeededRandom, tellAll } from '@troupe/core'
-import { type Assertions, behaviourContract, type TestFunction } from '@troupe/core/testing'
+import type { Assertions, TestFunction } from '@troupe/core/testing'
+import { behaviourContract } from '@troupe/core/testing/internal'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import * as fc from 'fast-check'

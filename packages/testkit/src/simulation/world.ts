@@ -1,5 +1,6 @@
 import { type Clock, type Random, SeededRandom } from '@troupe/core'
-import { delayedBy, type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
+import { delayedBy } from '@troupe/transport-memory/internal'
+import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
 import type { HistoryEvent } from '../checkers/history.ts'
 import type { Mistake } from '../nemesis/fault-options.ts'
 import type { DiskModel } from './disk/disk-model.ts'

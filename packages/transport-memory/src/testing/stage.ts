@@ -1,5 +1,6 @@
 import { type Link, SeededRandom, type Transport } from '@troupe/core'
-import { LinkRecorder, type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { LinkRecorder } from '@troupe/core/testing/internal'
 import {
   type NetworkEvent,
   type SimulatedNetwork,

@@ -1,21 +1,14 @@
-import {
-  type ActorSystem,
-  AskError,
-  type Caller,
-  type Exposure,
-  InvalidOptionError,
-  is,
-  requireOptions,
-  TroupeError,
-} from '@troupe/core'
+import { type ActorSystem, AskError, type Caller, type Exposure, InvalidOptionError, TroupeError } from '@troupe/core'
 import type { Schema } from '@troupe/core/hooks/internal'
 import {
   Attempt,
   type FacadeRequest,
   internalsOf,
+  is,
   JOB_OPTIONS,
   markReplied,
   type RequestedJob,
+  requireOptions,
 } from '@troupe/core/internal'
 import { entitiesOf } from '@troupe/data'
 import { JobError, JobQueueFullError } from '../queue/errors.ts'

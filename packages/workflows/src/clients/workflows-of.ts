@@ -3,23 +3,23 @@
 import {
   type ActorSystem,
   type Caller,
-  checkOptions,
   type ExposeOptions,
   type Exposure,
   InvalidOptionError,
-  is,
   type Protocol,
-  requireOptions,
   TroupeError,
 } from '@troupe/core'
 import type { Schema } from '@troupe/core/hooks/internal'
 import {
+  checkOptions,
   clientUid,
   type Facade,
   type FacadeRequest,
   InternalError,
   internalsOf,
+  is,
   markReplied,
+  requireOptions,
 } from '@troupe/core/internal'
 import { type EntityRef, entitiesOf } from '@troupe/data'
 import { AUTOMATIC_PREFIX } from '@troupe/data/internal'

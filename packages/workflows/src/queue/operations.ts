@@ -1,5 +1,4 @@
-import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core'
-import { copyState } from '@troupe/core/internal'
+import { checkOptions, copyState, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import type { EntityRef } from '@troupe/data'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import { isText } from '../options.ts'

@@ -1,4 +1,5 @@
-import { type Handlers, protocol, requireOptions } from '@troupe/core'
+import { type Handlers, protocol } from '@troupe/core'
+import { requireOptions } from '@troupe/core/internal'
 import { type Entity, type EntityRef, entity, finishing } from '@troupe/data'
 import { encodeData } from '../codec.ts'
 import { isText } from '../options.ts'

@@ -2,17 +2,30 @@ import {
   type ActorSystem,
   AskError,
   type AskOptions,
-  checkOptions,
   type Extension,
   extension,
   hash32,
   InvalidOptionError,
-  is,
-  requireOptions,
 } from '@troupe/core'
-import { checkSystem, internalsOf, isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
-import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
-import { KeyReusedError } from '@troupe/data/internal'
+import {
+  checkOptions,
+  checkSystem,
+  internalsOf,
+  is,
+  isShared,
+  joinOnce,
+  privateData,
+  requireOptions,
+  statusParts,
+} from '@troupe/core/internal'
+import {
+  type Entities,
+  type EntitiesOptions,
+  type EntityRef,
+  entities,
+  KeyReusedError,
+  KeyspaceLimitError,
+} from '@troupe/data'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { withSchedules } from '../operations.ts'

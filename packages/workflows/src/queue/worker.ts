@@ -1,8 +1,17 @@
-import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { type ActorSystem, type Cancellable, InvalidOptionError } from '@troupe/core'
 import type { WorkSpan } from '@troupe/core/hooks/internal'
-import { internalsOf, logRetry, renewed, resumeTrace, runDetached, warnLimited } from '@troupe/core/internal'
-import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
-import { outsideOfShards } from '@troupe/data/internal'
+import {
+  checkOptions,
+  internalsOf,
+  is,
+  logRetry,
+  renewed,
+  requireOptions,
+  resumeTrace,
+  runDetached,
+  warnLimited,
+} from '@troupe/core/internal'
+import { type Entities, KeyspaceLimitError, outsideOfShards, store } from '@troupe/data'
 import { codec, encodeData } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
 import { errorOf, explanationOf, FinalError, messageOf, savedError } from '../thrown.ts'

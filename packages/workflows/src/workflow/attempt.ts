@@ -1,6 +1,14 @@
-import { type ActorSystem, NotSerializableError, type Random } from '@troupe/core'
+import type { ActorSystem, Random } from '@troupe/core'
 import type { WorkSpan } from '@troupe/core/hooks/internal'
-import { type Attempt, internalsOf, lostClassIn, resumeTrace, toError, warnLimited } from '@troupe/core/internal'
+import {
+  type Attempt,
+  internalsOf,
+  lostClassIn,
+  NotSerializableError,
+  resumeTrace,
+  toError,
+  warnLimited,
+} from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
 import { withoutFunctions } from '../codec.ts'

@@ -1,6 +1,7 @@
 // Finds runs by their indexes, without loading them.
 
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { EntityListOptions, EntityOptions } from '@troupe/data'
 import type { RunHost } from './host.ts'
 import { infoOf, PHASES, phaseOf, type RunInfo, type RunPhase, type RunState, type RunStatus } from './messages.ts'

@@ -1,13 +1,5 @@
-import {
-  type ActorSystem,
-  checkOptions,
-  extension,
-  InvalidOptionError,
-  is,
-  type OptionCheck,
-  requireOptions,
-} from '@troupe/core'
-import { internalsOf, toError } from '@troupe/core/internal'
+import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
+import { checkOptions, internalsOf, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
 import { isFinal, type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, encode, type History } from './history.ts'

@@ -1,12 +1,5 @@
-import {
-  checkOptions,
-  is,
-  type MessageName,
-  type Payload,
-  type Protocol,
-  type Reply,
-  requireOptions,
-} from '@troupe/core'
+import type { MessageName, Payload, Protocol, Reply } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal'
 import type { Omissible } from '../omissible.ts'
 import type { Backoff } from '../options.ts'
 

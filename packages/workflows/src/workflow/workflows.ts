@@ -1,14 +1,13 @@
+import { type ActorSystem, AskError, type AskOptions, InvalidOptionError, type Payload } from '@troupe/core'
 import {
-  type ActorSystem,
-  AskError,
-  type AskOptions,
   checkOptions,
-  InvalidOptionError,
+  checkSystem,
+  internalsOf,
   is,
-  type Payload,
+  joinOnce,
   requireOptions,
-} from '@troupe/core'
-import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal'
+  statusParts,
+} from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,

@@ -10,12 +10,9 @@ import {
   type LogSink,
   type MembershipOptions,
   memorySeeds,
-  NotReadyError,
-  NotSerializableError,
   protocol,
   type Ref,
   type StopPhase,
-  SystemStoppedError,
   staticSeeds,
 } from '@troupe/core'
 import { type ClientSystem, proofs } from '@troupe/core/client'
@@ -25,6 +22,7 @@ import { manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
+import { NotReadyError, NotSerializableError, SystemStoppedError } from '../../errors.ts'
 import { eventsOf, type Node, World } from '../../testing/network/world.ts'
 
 const membership = { foundAfterMs: 1_000, aloneAfterMs: 2_000, probePeriodMs: 200 }

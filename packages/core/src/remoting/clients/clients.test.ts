@@ -5,13 +5,11 @@ import {
   InvalidOptionError,
   protocol,
   type Ref,
-  RefusedError,
   SeededRandom,
   type Transport,
   UnknownOptionError,
 } from '@troupe/core'
 import { type ClientSystem, proofs } from '@troupe/core/client'
-import { DIALECT } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
@@ -31,6 +29,8 @@ import {
   unsealed,
 } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
+import { RefusedError } from '../../transport/link-errors.ts'
+import { DIALECT } from '../wire/dialect.ts'
 
 const Hidden = protocol<Recorder>('hidden')
 

@@ -12,13 +12,10 @@ import {
   oneForOne,
   protocol,
   type Ref,
-  RefusedError,
-  SystemStoppedError,
   type Terminated,
   TroupeError,
 } from '@troupe/core'
 import { createSystem as createClient, proofs } from '@troupe/core/client'
-import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
 import { anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { cachedBuild } from '@troupe/test-tools/cached-build'
@@ -26,6 +23,8 @@ import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import * as fc from 'fast-check'
+import { SystemStoppedError } from '../../errors.ts'
+import { behaviourContract, behaviourProtocols as expose, patient } from '../../testing/behaviour-contract.ts'
 import {
   eventsOf,
   filled,
@@ -38,6 +37,7 @@ import {
   World,
   watcher,
 } from '../../testing/network/world.ts'
+import { RefusedError } from '../../transport/link-errors.ts'
 
 behaviourContract(
   test,

@@ -3,9 +3,7 @@ import {
   AskError,
   actor,
   bounded,
-  FrameTooLargeError,
   type MailboxStrategy,
-  NotSerializableError,
   OfferError,
   protocol,
   type Ref,
@@ -16,6 +14,7 @@ import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
+import { FrameTooLargeError, NotSerializableError } from '../../errors.ts'
 import { cbor, Kind } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 

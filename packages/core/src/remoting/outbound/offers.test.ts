@@ -1,12 +1,11 @@
 // [slow]
 import { actor, bounded, protocol, SeededRandom } from '@troupe/core'
 import { observe, output } from '@troupe/core/rx'
-import { DIALECT } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
 import { eventsOf, MIB, recorder, World } from '../../testing/network/world.ts'
-import { Feature } from '../wire/dialect.ts'
+import { DIALECT, Feature } from '../wire/dialect.ts'
 
 const Desk = protocol('desk')
 const range = (length) => Array.from({ length }, (_, n) => n)

@@ -1,22 +1,15 @@
-import {
-  AskError,
-  actor,
-  type DeadLetterReason,
-  FrameTooLargeError,
-  type LateReply,
-  ProtocolMismatchError,
-  protocol,
-  type Ref,
-  stopOnFailure,
-} from '@troupe/core'
+import { AskError, actor, type DeadLetterReason, type LateReply, protocol, type Ref, stopOnFailure } from '@troupe/core'
 import { isReplied } from '@troupe/core/internal'
-import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
+import type { Dialect } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import * as fc from 'fast-check'
+import { FrameTooLargeError } from '../../errors.ts'
 import { cbor, Kind, type RawLink, type RawPeer, Tagged } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, type Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
+import { ProtocolMismatchError } from '../../transport/link-errors.ts'
+import { DIALECT, Feature } from '../wire/dialect.ts'
 
 const A = 'memory://a'
 const B = 'memory://b'

@@ -4,16 +4,15 @@ import {
   DialError,
   type LogSink,
   oneForOne,
-  ProtocolMismatchError,
   protocol,
   type Ref,
-  RefusedError,
   staticQuorum,
   type Transport,
 } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { eventsOf, type Node, type Recorder, recorder, World } from '../../testing/network/world.ts'
+import { ProtocolMismatchError, RefusedError } from '../../transport/link-errors.ts'
 
 test('two nodes introduce themselves by name, address and uid', async (t) => {
   const world = new World()

@@ -1,8 +1,9 @@
 import { createHmac, hash } from 'node:crypto'
 import type { CloseCode, Link, Transport } from '@troupe/core'
-import { type ManualRuntime, sealed, sealedBytes, unsealed } from '@troupe/core/testing'
+import type { ManualRuntime } from '@troupe/core/testing'
+import { sealed, sealedBytes, unsealed } from '../raw-frames.ts'
 
-export { cbor, sealed, sealedBytes, Tagged, uncbor, unsealed } from '@troupe/core/testing'
+export { cbor, sealed, sealedBytes, Tagged, uncbor, unsealed } from '../raw-frames.ts'
 
 /**
  * The kinds of envelopes, by their numbers on the wire. They are repeated here, so that a changed number fails a test.

@@ -12,9 +12,11 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
-import { createSystemSpeaking, DIALECT, type Dialect, type ManualRuntime, manualRuntime } from '@troupe/core/testing'
+import { type Dialect, type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
 import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
+import { createSystemSpeaking } from '../../create-system.ts'
+import { DIALECT } from '../../remoting/wire/dialect.ts'
 import { RawPeer } from './raw-peer.ts'
 
 /** A node with all its events. */

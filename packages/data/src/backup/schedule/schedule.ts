@@ -4,13 +4,11 @@ import {
   type Disk,
   extension,
   InvalidOptionError,
-  is,
   type Protocol,
   protocol,
   type Ref,
-  requireOptions,
 } from '@troupe/core'
-import { internalsOf, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
+import { internalsOf, is, requireOptions, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { problemOf } from '../../entities/turn/schedule.ts'
 import { HELD, localData } from '../../local/local-data.ts'

@@ -1,4 +1,5 @@
-import { type Clock, type Disk, Serial } from '@troupe/core'
+import type { Clock, Disk } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
 import type { RowFolder } from '../../rows/files/row-file.ts'
 import type { SetAsideStatus } from '../../shards/status.ts'
 import { RecordFile } from './record-file.ts'

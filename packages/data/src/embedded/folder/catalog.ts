@@ -12,9 +12,8 @@ import {
   type Protocol,
   protocol,
   type Ref,
-  Serial,
 } from '@troupe/core'
-import { internalsOf, logRetry, neverRefused, nodeOf } from '@troupe/core/internal'
+import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/core/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { replyWith } from '../../shards/replies.ts'

@@ -1,5 +1,5 @@
-import { type ActorSystem, type Disk, FileInUseError, Serial } from '@troupe/core'
-import { internalsOf, logRetry, toError } from '@troupe/core/internal'
+import { type ActorSystem, type Disk, FileInUseError } from '@troupe/core'
+import { internalsOf, logRetry, Serial, toError } from '@troupe/core/internal'
 import type { Locks } from './locks.ts'
 import { numberIn } from './log-range.ts'
 import type { NodeFolder } from './node-folder.ts'

@@ -1,4 +1,5 @@
-import { type Disk, type DiskLock, Serial } from '@troupe/core'
+import type { Disk, DiskLock } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
 
 /** Begins the use of the files that a lock guards. @returns a function that ends it */
 type Use = () => () => Promise<void>

@@ -1,6 +1,5 @@
 import type { Disk } from '@troupe/core'
-import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
-import { intactBytesOf, SyncedFile } from '@troupe/strategies/internal'
+import { intactBytesOf, RaftStorageDamagedError, SyncedFile } from '@troupe/strategies/internal'
 import { RecordFile } from './record-file.ts'
 
 /** The numbers of the files that a log must have, 0 for none. It may also have earlier and later ones. */

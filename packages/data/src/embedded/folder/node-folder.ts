@@ -1,4 +1,5 @@
-import { type ActorSystem, type Disk, DiskFullError, extension, FileInUseError, Serial } from '@troupe/core'
+import { type ActorSystem, type Disk, DiskFullError, extension, FileInUseError } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
 import { CorruptFolderError, KeyspaceFolderError } from '../../rows/errors.ts'
 import { type DiskMeter, diskMeterOf } from '../../shards/meters.ts'
 import { Asides } from './aside.ts'

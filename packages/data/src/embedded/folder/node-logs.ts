@@ -1,5 +1,6 @@
-import { FileInUseError, type Logger, Serial } from '@troupe/core'
-import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { FileInUseError, type Logger } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
+import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import type { Locks } from './locks.ts'
 import type { NodeFolder } from './node-folder.ts'

@@ -1,4 +1,5 @@
-import { checksum, DataCodec, type Disk, FileNotFoundError, NewerFormatError, Serial } from '@troupe/core'
+import { type Disk, FileNotFoundError } from '@troupe/core'
+import { checksum, DataCodec, NewerFormatError, Serial } from '@troupe/core/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import { isUnreadable, lacksResources } from './watched-disk.ts'
 

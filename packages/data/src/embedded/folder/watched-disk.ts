@@ -7,7 +7,7 @@ import {
   type OpenOptions,
 } from '@troupe/core'
 import { isShortage } from '@troupe/core/internal'
-import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 
 /** The decisions that a `WatchedDisk` leaves to the owner of its folder. */

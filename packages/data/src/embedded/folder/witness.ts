@@ -7,9 +7,8 @@ import {
   extension,
   type Protocol,
   protocol,
-  Serial,
 } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf, Serial } from '@troupe/core/internal'
 import { clusterRelease } from '../../shards/cluster-release.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'

@@ -11,8 +11,6 @@ import {
   counters,
   type Keyspace,
   type KeyspaceOptions,
-  KeyspaceOptionsError,
-  KeyspaceUnavailableError,
   keyspace,
   type MergeConflict,
   type MergeRule,
@@ -21,10 +19,10 @@ import {
   type Replication,
   sets,
   Voting,
-  WriteRejectedError,
 } from '../../index.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import { replicationOf } from '../../keyspace/strategies.ts'
+import { KeyspaceOptionsError, KeyspaceUnavailableError, WriteRejectedError } from '../../rows/errors.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../../testing/simulated.ts'
 import { Consensus } from '../replication/consensus.ts'

@@ -1,5 +1,5 @@
 import { logRetry } from '@troupe/core/internal'
-import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { type CorruptFolderError, titleOf } from '../../rows/errors.ts'
 import { type Group, groupName, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import { CONTROL } from '../control/control-group.ts'

@@ -1,5 +1,5 @@
-import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
-import { nodeOf, withLag } from '@troupe/core/internal'
+import type { Actor, ActorSystem, Ref } from '@troupe/core'
+import { checkOptions, is, nodeOf, withLag } from '@troupe/core/internal'
 import {
   type ConfigurationChange,
   type MemberChange,

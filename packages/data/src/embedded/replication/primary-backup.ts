@@ -1,5 +1,5 @@
-import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { type Actor, type ActorSystem, InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, withLag } from '@troupe/core/internal'
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'

@@ -4,11 +4,10 @@ import {
   alwaysResume,
   type Cancellable,
   InvalidOptionError,
-  NameTakenError,
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { Deferrals } from '@troupe/core/hooks/internal'
+import { Deferrals, NameTakenError } from '@troupe/core/hooks/internal'
 import { type ActorRef, internalsOf, logRetry, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'

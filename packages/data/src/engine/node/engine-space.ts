@@ -1,5 +1,4 @@
-import { SystemStoppedError } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry, SystemStoppedError } from '@troupe/core/internal'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../../rows/errors.ts'
 import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'

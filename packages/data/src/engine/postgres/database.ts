@@ -1,5 +1,6 @@
-import { type ActorSystem, NewerFormatError } from '@troupe/core'
+import type { ActorSystem } from '@troupe/core'
 import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
+import { NewerFormatError } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, Settlement } from '../../rows/operations.ts'
 import { CURRENT } from '../../shards/versions.ts'

@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { membershipOf } from '../breakers.ts'
 import type { Engine } from '../engine.ts'
 import { Outbox, POLL_MS } from '../outbox.ts'
@@ -6,9 +7,9 @@ import { PostgresCallWriter } from './call-writer.ts'
 import { PostgresDatabase } from './database.ts'
 import { ONE_HOST, type PostgresPool, Queries } from './queries.ts'
 import { type Features, scriptOf } from './schema.ts'
-import { methodOf, type SqlTransaction, type TransactionClient } from './transaction-client.ts'
+import { methodOf, type SqlTransaction } from './transaction-client.ts'
 
-export type { PostgresPool, SqlTransaction, TransactionClient }
+export type { PostgresPool, SqlTransaction }
 
 export interface PostgresOptions {
   /** The schema of Troupe's tables, which is created if it is missing. Each cluster needs its own. Default `troupe`. */

@@ -1,15 +1,7 @@
-import {
-  type AskError,
-  type AskOptions,
-  type Caller,
-  type MessageName,
-  type OfferOptions,
-  type Payload,
-  type Reply,
-  SystemStoppedError,
-} from '@troupe/core'
+import type { AskError, AskOptions, Caller, MessageName, OfferOptions, Payload, Reply } from '@troupe/core'
 import { ClusterRef, callerIn, handOn, type Origin, type PendingAsk, type Watcher } from '@troupe/core/hooks/internal'
 import type { ActorRef } from '@troupe/core/internal'
+import { SystemStoppedError } from '@troupe/core/internal'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'

@@ -4,17 +4,13 @@ import {
   AskError,
   type AskOptions,
   type Context,
-  checkOptions,
   type Handlers,
-  is,
   type Protocol,
   type Ref,
   ReplyError,
-  ServiceNotFoundError,
-  SystemStoppedError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkSystem } from '@troupe/core/internal'
+import { checkOptions, checkSystem, is, ServiceNotFoundError, SystemStoppedError } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
@@ -32,14 +28,7 @@ import {
 } from '../live/live.ts'
 import { type Refusal, Refusals } from './refusals.ts'
 
-export {
-  type EntityAskOptions,
-  type FollowedRef,
-  Live,
-  type LiveObserver,
-  type StreamName,
-  type StreamRow,
-} from '../live/live.ts'
+export type { EntityAskOptions, FollowedRef, Live, LiveObserver, StreamName, StreamRow } from '../live/live.ts'
 
 /** The entities of a cluster, as seen by a client. */
 export interface ClientEntities<P> {

@@ -1,7 +1,7 @@
 /** Validates the alarms and jobs that an entity sets. */
 
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, internalsOf, is } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { AlarmTime, PendingAlarm } from '../api/entity.ts'
 import { exposureOf } from '../api/exposure.ts'

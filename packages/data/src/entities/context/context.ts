@@ -1,15 +1,13 @@
 import {
   type AnyRef,
   type Clock,
-  checkOptions,
   type Deferred,
   InvalidOptionError,
-  is,
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
 import { asDeclined } from '@troupe/core/hooks/internal'
-import { Forwarded } from '@troupe/core/internal'
+import { checkOptions, Forwarded, is } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'

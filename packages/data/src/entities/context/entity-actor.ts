@@ -1,12 +1,6 @@
-import {
-  type Actor,
-  alwaysRestart,
-  type Context,
-  NewerFormatError,
-  NoHandlersError,
-  type Supervision,
-} from '@troupe/core'
+import { type Actor, alwaysRestart, type Context, type Supervision } from '@troupe/core'
 import { isHandlers } from '@troupe/core/hooks/internal'
+import { NewerFormatError, NoHandlersError } from '@troupe/core/internal'
 import type { Entity, EntityContext } from '../api/entity.ts'
 import { type AnyProtocol, Life } from '../runner/life.ts'
 import { behaviourOf, type Runner } from '../runner/runner.ts'

@@ -1,5 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { lostClassIn } from '@troupe/core/internal'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, lostClassIn } from '@troupe/core/internal'
 import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'

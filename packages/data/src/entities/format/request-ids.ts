@@ -1,5 +1,5 @@
-import { DataCodec, TroupeError } from '@troupe/core'
-import { isRetryable, markReplied } from '@troupe/core/internal'
+import { TroupeError } from '@troupe/core'
+import { DataCodec, isRetryable, markReplied } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import { plainId } from './callers.ts'

@@ -1,6 +1,6 @@
-import { type ActorSystem, type DeadLetterReason, SystemStoppedError } from '@troupe/core'
+import type { ActorSystem, DeadLetterReason } from '@troupe/core'
 import type { AbandonReason } from '@troupe/core/hooks/internal'
-import { type Carrier, warnLimited } from '@troupe/core/internal'
+import { type Carrier, SystemStoppedError, warnLimited } from '@troupe/core/internal'
 import { pathOf } from '../format/region-protocol.ts'
 import type { AttemptFailure, Outgoing, Pending } from './pending.ts'
 

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { unpackSource } from '../format/durable-message.ts'

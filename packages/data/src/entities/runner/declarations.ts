@@ -1,5 +1,6 @@
 /** The times and options of `ctx.alarm`, and the alarms that a setup declares. */
-import { InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import type { ClusterClock } from '../../time/cluster-clock.ts'
 import type { AlarmOptions, AlarmTime } from '../api/entity.ts'
 import { type Alarm, declarationId, type Repetition, slotOf } from '../format/alarm.ts'

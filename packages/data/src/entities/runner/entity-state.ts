@@ -1,5 +1,5 @@
-import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
-import { lostClassIn, toError } from '@troupe/core/internal'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, lostClassIn, NewerFormatError, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { StateOptions } from '../api/entity.ts'
 import { areEqual, Copier, copyOf, hasSharedObject } from '../format/values.ts'

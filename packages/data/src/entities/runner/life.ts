@@ -1,6 +1,13 @@
-import { AskError, type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
-import { causeOfInterruption, inScopeOf, interruptionOf, type Origin, promiseOf } from '@troupe/core/hooks/internal'
-import { type ActorRef, spawnedActor, toError } from '@troupe/core/internal'
+import { AskError, type Caller, type Context, InvalidOptionError } from '@troupe/core'
+import {
+  causeOfInterruption,
+  inScopeOf,
+  interruptionOf,
+  NoMessageError,
+  type Origin,
+  promiseOf,
+} from '@troupe/core/hooks/internal'
+import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import { reject, startCommit } from '../activation/commit.ts'

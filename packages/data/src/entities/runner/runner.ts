@@ -1,6 +1,6 @@
-import { type AnyRef, type Caller, inspect, NewerFormatError } from '@troupe/core'
+import { type AnyRef, type Caller, inspect } from '@troupe/core'
 import { askIn, type Origin } from '@troupe/core/hooks/internal'
-import { type ActorRef, backoffMs, markReplied, spawnedActor } from '@troupe/core/internal'
+import { type ActorRef, backoffMs, markReplied, NewerFormatError, spawnedActor } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
 import { answerNow, reject } from '../activation/commit.ts'

@@ -1,5 +1,5 @@
-import { type AskOptions, checkOptions, is } from '@troupe/core'
-import { Attempt, type SavedActor } from '@troupe/core/internal'
+import type { AskOptions } from '@troupe/core'
+import { Attempt, checkOptions, is, type SavedActor } from '@troupe/core/internal'
 import { capacity } from '../../embedded/capacity/capacity.ts'
 import { ALL_POSITIONS, MergedListing } from '../../keyspace/client/merged-listing.ts'
 import type { MergedPage } from '../../keyspace/client/pages.ts'

@@ -1,4 +1,4 @@
-import { NotSerializableError } from '@troupe/core'
+import { NotSerializableError } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB } from '../../rows/limits.ts'
 import { bytesOfChange, MAX_LARGE_WRITE_BYTES, MAX_WRITE_BYTES } from '../../shards/shards.ts'

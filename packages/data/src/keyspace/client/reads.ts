@@ -1,5 +1,5 @@
-import { type Context, DataCodec, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
-import { textsOf } from '@troupe/core/internal'
+import { type Context, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
+import { DataCodec, textsOf } from '@troupe/core/internal'
 import { isTimeout } from '../../rows/errors.ts'
 import type { GetRequest, KeyspacePage, PageRequest, Row, Versioned } from '../../rows/keyspace-messages.ts'
 import { checkKey } from '../../rows/limits.ts'

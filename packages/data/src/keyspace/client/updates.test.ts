@@ -2,7 +2,8 @@ import { createSystem } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
-import { KeyspaceLimitError, keyspace, Voting } from '../../index.ts'
+import { keyspace, Voting } from '../../index.ts'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { StoreCluster } from '../../testing/store-cluster.ts'
 
 /** A keyspace of one node on virtual time. `settled` lets time pass, and returns the values or errors. */

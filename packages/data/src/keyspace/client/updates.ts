@@ -1,5 +1,5 @@
-import { type ActorSystem, AskError, type AskOptions, DataCodec } from '@troupe/core'
-import { internalsOf, onAbort } from '@troupe/core/internal'
+import { type ActorSystem, AskError, type AskOptions } from '@troupe/core'
+import { DataCodec, internalsOf, onAbort } from '@troupe/core/internal'
 import { RevisionConflictError } from '../../rows/errors.ts'
 import type { Versioned } from '../../rows/keyspace-messages.ts'
 import { encodedValue } from '../../rows/limits.ts'

@@ -1,4 +1,5 @@
-import { type Context, DataCodec, type Deferred } from '@troupe/core'
+import type { Context, Deferred } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import {
   clockNotChecked,
   KeyspaceLimitError,

@@ -1,4 +1,5 @@
-import { type Clock, DataCodec, InvalidOptionError, type Ref } from '@troupe/core'
+import { type Clock, InvalidOptionError, type Ref } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { KeyspaceLimitError, RevisionConflictError } from '../../rows/errors.ts'
 import type {
   DeleteRequest,

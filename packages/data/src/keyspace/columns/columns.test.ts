@@ -1,17 +1,19 @@
-import { createSystem, DataCodec, type Ref, ReplyError } from '@troupe/core'
+import { createSystem, type Ref, ReplyError } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
-import { type Action, checkLinearizable, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
+import { type Action, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
+import { checkLinearizable } from '@troupe/testkit/internal'
 import test, { type ExecutionContext } from 'ava'
 import {
   ByColumn,
   ColumnGroups,
   type Keyspace,
-  KeyspaceLimitError,
   keyspace,
   type ListOptions,
   type Partition,
   RevisionConflictError,
 } from '../../index.ts'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
 import type { KeyspaceMessages, PutRequest, Versioned } from '../../rows/keyspace-messages.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
 import type { BatchResult, Found, Listing, Page, Span } from '../../rows/operations.ts'

@@ -1,5 +1,5 @@
-import { DataCodec, DiskFailedError, type Logger } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { DiskFailedError, type Logger } from '@troupe/core'
+import { DataCodec, toError } from '@troupe/core/internal'
 import type { MachineFiles, MachineOwner } from '@troupe/strategies/consensus'
 import { CorruptFileError } from '../corrupt-file.ts'
 import type { StoredRow } from '../operations.ts'

@@ -1,4 +1,5 @@
-import { checksum, DataCodec, DiskFailedError, DiskFullError } from '@troupe/core'
+import { DiskFailedError, DiskFullError } from '@troupe/core'
+import { checksum, DataCodec } from '@troupe/core/internal'
 import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'

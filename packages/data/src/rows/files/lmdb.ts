@@ -1,12 +1,11 @@
 import { mkdirSync } from 'node:fs'
-import { InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import { LmdbMissingError } from '../corrupt-file.ts'
 import type { RowStore } from '../table.ts'
 import { FileRows } from './file-rows.ts'
 import { LmdbFolder } from './lmdb-folder.ts'
 import { DEFAULT_BUDGET_BYTES, MemoryBudget } from './memory-budget.ts'
-
-export { LmdbMissingError }
 
 /**
  * Keeps the row files of a node in another folder than `rows` in that of its disk, such as one on a faster drive. Unlike the default,

@@ -1,5 +1,5 @@
-import { type Context, checkOptions, is, type TroupeError } from '@troupe/core'
-import { defined, warnLimited } from '@troupe/core/internal'
+import type { Context, TroupeError } from '@troupe/core'
+import { checkOptions, defined, is, warnLimited } from '@troupe/core/internal'
 import { rejectedTell } from '../../relay.ts'
 import { QueueClosedError, QueueFullError, QueueTimeoutError } from '../errors.ts'
 import type { Limits } from '../resilience/limits.ts'

@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal'
 
 /** When a slow request is also sent to a second target. */
 export interface HedgeOptions {

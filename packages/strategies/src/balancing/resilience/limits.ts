@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal'
 
 /** Maximum numbers of requests of each priority, so that one priority cannot use up all resources. */
 export interface LimitOptions {

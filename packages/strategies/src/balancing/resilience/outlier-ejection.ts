@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal'
 import { rejectsUnusually, Streak, type Tally } from './rejections.ts'
 
 /** When a target with many errors gets no requests for a while. */

@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal'
 
 /** How many requests may be sent a second time. */
 export interface RetryBudgetOptions {

@@ -1,5 +1,5 @@
-import { checkOptions, hash32, is } from '@troupe/core'
-import { defined, power } from '@troupe/core/internal'
+import { hash32 } from '@troupe/core'
+import { checkOptions, defined, is, power } from '@troupe/core/internal'
 
 /** How the share of a target grows when it returns. */
 export interface SlowStartOptions {

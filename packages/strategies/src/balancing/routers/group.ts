@@ -8,9 +8,9 @@ import {
   InvalidOptionError,
   type Protocol,
   type Ref,
-  requireOptions,
 } from '@troupe/core'
 import { inFrontOf } from '@troupe/core/hooks/internal'
+import { requireOptions } from '@troupe/core/internal'
 import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
 import { isStrategy } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'

@@ -8,16 +8,14 @@ import {
   type Deferred,
   type Handlers,
   InvalidOptionError,
-  is,
   oneForOne,
   type Protocol,
   type Ref,
-  requireOptions,
   type Supervision,
   type Terminated,
 } from '@troupe/core'
 import { hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/hooks/internal'
-import { defined } from '@troupe/core/internal'
+import { defined, is, requireOptions } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
 import { isStrategy } from '../strategy.ts'

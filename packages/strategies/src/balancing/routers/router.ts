@@ -6,9 +6,7 @@ import {
   type Deferred,
   type Handlers,
   InvalidOptionError,
-  is,
   type Message,
-  type OptionCheck,
   type Ref,
 } from '@troupe/core'
 import {
@@ -19,7 +17,7 @@ import {
   threadLoadOf,
   waitingFor,
 } from '@troupe/core/hooks/internal'
-import { askingFor, Forwarded } from '@troupe/core/internal'
+import { askingFor, Forwarded, is, type OptionCheck } from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'

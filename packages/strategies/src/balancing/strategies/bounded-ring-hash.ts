@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { BalancingStrategy, Target } from '../strategy.ts'
 import { LeastConnections } from './least-connections.ts'
 import { RingHash, type RingHashOptions } from './ring-hash.ts'

@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, type OptionCheck, type Random, SeededRandom } from '@troupe/core'
+import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { checkOptions, type OptionCheck } from '@troupe/core/internal'
 
 /** The options of a strategy and its random numbers, which come from the actor that uses it. */
 export class Chance<O extends object> {

@@ -1,4 +1,5 @@
-import { checkOptions, hash32, is } from '@troupe/core'
+import { hash32 } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'

@@ -1,4 +1,5 @@
-import { is, type Random } from '@troupe/core'
+import type { Random } from '@troupe/core'
+import { is } from '@troupe/core/internal'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { Chance } from './chance.ts'
 

@@ -1,4 +1,5 @@
-import { hash32, is, type Random, requireOptions } from '@troupe/core'
+import { hash32, type Random } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import {
   type BalancingStrategy,
   copyForZone,

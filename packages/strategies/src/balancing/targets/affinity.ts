@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal'
 
 /** How many keys a balancer remembers with their last target, and for how long. */
 export interface AffinityOptions {

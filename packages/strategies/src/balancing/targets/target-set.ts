@@ -1,14 +1,5 @@
-import {
-  type AnyRef,
-  type Context,
-  type Deferred,
-  is,
-  type Protocol,
-  type Ref,
-  requireOptions,
-  type Terminated,
-} from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import type { AnyRef, Context, Deferred, Protocol, Ref, Terminated } from '@troupe/core'
+import { defined, is, requireOptions } from '@troupe/core/internal'
 import type { AnyProtocol } from '../../relay.ts'
 import type { Choices } from '../chooser.ts'
 import { type AvailabilityBounds, availableOf, changesAtMs, isNewAndFull } from './health.ts'

@@ -6,14 +6,12 @@ import {
   type Context,
   type Deferred,
   type Forwarded,
-  is,
   type Protocol,
   relayed,
-  requireOptions,
   type Terminated,
 } from '@troupe/core'
 import { withReads } from '@troupe/core/hooks/internal'
-import { warnLimited } from '@troupe/core/internal'
+import { is, requireOptions, warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'

@@ -1,4 +1,4 @@
-import { AskError, type Cancellable, type Context, InvalidOptionError, is } from '@troupe/core'
+import { AskError, type Cancellable, type Context, InvalidOptionError } from '@troupe/core'
 import {
   askTimeoutOf,
   captureContext,
@@ -7,7 +7,7 @@ import {
   reportingHeldUp,
   runAsHandler,
 } from '@troupe/core/hooks/internal'
-import { RenewedMap, warnLimited } from '@troupe/core/internal'
+import { is, RenewedMap, warnLimited } from '@troupe/core/internal'
 import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'

@@ -1,5 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, checkOptions, is } from '@troupe/core/internal'
 import type { WriteStrategy } from './write-strategy.ts'
 
 /** How long writes are collected, how many may wait, and how failed ones are repeated. */

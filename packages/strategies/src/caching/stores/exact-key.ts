@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 
 /** A lone surrogate, at which a string ends that was cut within an emoji. */
 const HALF = /\p{Surrogate}/u

@@ -12,7 +12,8 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { DataCodec, InvalidOptionError, is, NewerFormatError, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { DataCodec, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
 import type { Database, open as openLmdb, RootDatabase } from 'lmdb'
 import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { exactKey } from './exact-key.ts'
@@ -29,8 +30,6 @@ export interface LmdbStoreOptions {
    */
   readonly maxSizeBytes?: number
 }
-
-export { LmdbMissingError }
 
 const MIB = 1024 * 1024
 /** The limit of LMDB is 1,978 bytes, and a UTF-16 unit takes at most 3. */

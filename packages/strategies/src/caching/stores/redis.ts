@@ -1,4 +1,5 @@
-import { hash32, is, type Runtime, realRuntime, requireOptions } from '@troupe/core'
+import { hash32, type Runtime, realRuntime } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import { exactKey, keyOf } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
 import { COMMIT, PROBE, PROLONG, READ, type ScriptLease } from './redis/scripts.ts'

@@ -1,4 +1,5 @@
-import { DataCodec, is, type OptionCheck, type Runtime, realRuntime } from '@troupe/core'
+import { type Runtime, realRuntime } from '@troupe/core'
+import { DataCodec, is, type OptionCheck } from '@troupe/core/internal'
 import { CircuitBreaker } from './shared/circuit-breaker.ts'
 import { ENTRY, ServerClient, type ValueServer, VERSION } from './shared/server-client.ts'
 import type { FailureListener, Versions } from './shared/versions.ts'

@@ -11,6 +11,7 @@ import { bundlePrograms, type Programs } from '@troupe/test-tools/bundle-program
 import { isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'
 import test, { type ExecutionContext } from 'ava'
 import * as fc from 'fast-check'
+import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { type CacheStep, PolicyStage } from '../../testing/policy-stage.ts'
 import { cacheStoreContract, evictionContract } from '../../testing.ts'
 import { Contest } from '../eviction/adaptive.ts'
@@ -25,7 +26,7 @@ import { FrequencySketch, WTinyLfu } from '../eviction/w-tinylfu.ts'
 import { type CacheStore, MemoryStore, type Removal, tiered } from '../index.ts'
 import { TimingWheel } from './expiry.ts'
 import { KeyTable, keyHash } from './key-table.ts'
-import { LmdbMissingError, LmdbStore, type LmdbStoreOptions } from './lmdb.ts'
+import { LmdbStore, type LmdbStoreOptions } from './lmdb.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** Why LMDB cannot be tested here. */

@@ -1,4 +1,5 @@
-import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import type { StoreOf } from '../cached.ts'
 import { MemoryStore } from './memory.ts'
 import type { MemoryStoreOptions } from './memory-options.ts'

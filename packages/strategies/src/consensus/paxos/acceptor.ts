@@ -1,13 +1,5 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  checkOptions,
-  InvalidOptionError,
-  is,
-  type Protocol,
-  protocol,
-} from '@troupe/core'
+import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { type EntryStorage, KeptEntries, unlessEntriesAreWrong } from '../../replication/kept-entries.ts'
 import { compareStamps } from '../../replication/register-entry.ts'

@@ -1,13 +1,5 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  InvalidOptionError,
-  is,
-  type Protocol,
-  protocol,
-  requireOptions,
-} from '@troupe/core'
+import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { isReplicas } from '../../replication/replica-set.ts'
 import { PaxosRegister, type PaxosRegisterOptions, paxosOptionChecks } from './paxos-register.ts'

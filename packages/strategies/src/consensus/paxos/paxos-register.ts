@@ -1,4 +1,5 @@
-import { is, type OptionCheck, realRuntime, requireOptions } from '@troupe/core'
+import { realRuntime } from '@troupe/core'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import { isReplicas, ReplicaSet, type Replicas } from '../../replication/replica-set.ts'
 import type { PaxosAcceptor } from './acceptor.ts'

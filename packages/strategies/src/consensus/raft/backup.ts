@@ -1,4 +1,5 @@
-import { DataCodec, InvalidOptionError, is, NewerFormatError, type Ref } from '@troupe/core'
+import { InvalidOptionError, type Ref } from '@troupe/core'
+import { DataCodec, is, NewerFormatError } from '@troupe/core/internal'
 import { replayArchive } from './archived-entries.ts'
 import { membersOf, NOBODY } from './core/configuration.ts'
 import type { SnapshotId } from './core/message.ts'

@@ -1,5 +1,6 @@
-import { type Actor, actor, alwaysResume, checkOptions, type Deferred, is, type Protocol, protocol } from '@troupe/core'
+import { type Actor, actor, alwaysResume, type Deferred, type Protocol, protocol } from '@troupe/core'
 import { explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { checkOptions, is } from '@troupe/core/internal'
 import { Client, type ClientMessages } from './client.ts'
 import type { AnyGroup, MemberRef, RaftGroup } from './group.ts'
 import type { RaftGroupStatus } from './status.ts'

@@ -1,4 +1,5 @@
-import { type Context, type DataCodec, type Deferred, type Forwarded, StashFullError } from '@troupe/core'
+import type { Context, DataCodec, Deferred, Forwarded } from '@troupe/core'
+import { StashFullError } from '@troupe/core/internal'
 import { Acknowledgements } from './acknowledgements.ts'
 import { type ConfigurationChange, changedBy, isLeaving, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'

@@ -1,13 +1,5 @@
-import {
-  type Clock,
-  type Context,
-  DataCodec,
-  type Deferred,
-  type Forwarded,
-  InvalidOptionError,
-  type Ref,
-} from '@troupe/core'
-import { assert } from '@troupe/core/internal'
+import { type Clock, type Context, type Deferred, type Forwarded, InvalidOptionError, type Ref } from '@troupe/core'
+import { assert, DataCodec } from '@troupe/core/internal'
 import { CatchUp } from './archived-entries.ts'
 import { Commands, stashOrRefuse } from './commands.ts'
 import { membersOf, voteResult } from './core/configuration.ts'

@@ -2,16 +2,8 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import {
-  type ActorSystem,
-  AskError,
-  actor,
-  createSystem,
-  DataCodec,
-  type Disk,
-  type LogSink,
-  type Ref,
-} from '@troupe/core'
+import { type ActorSystem, AskError, actor, createSystem, type Disk, type LogSink, type Ref } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import type { ManualRuntime } from '@troupe/core/testing'
 import { anyOf } from '@troupe/test-tools/any-of'

@@ -1,18 +1,6 @@
-import {
-  type Actor,
-  actor,
-  DataCodec,
-  InvalidOptionError,
-  is,
-  NewerFormatError,
-  oneForOne,
-  type Protocol,
-  type Ref,
-  requireOptions,
-  TroupeError,
-} from '@troupe/core'
+import { type Actor, actor, InvalidOptionError, oneForOne, type Protocol, type Ref, TroupeError } from '@troupe/core'
 import { urgent } from '@troupe/core/hooks/internal'
-import { defined } from '@troupe/core/internal'
+import { DataCodec, defined, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import type { AcknowledgementRule } from './acknowledgements.ts'

@@ -1,4 +1,5 @@
-import { DataCodec, DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
+import { DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
 import type { MachineFiles } from './machine-files.ts'
 import type { RaftMachine } from './raft.ts'

@@ -1,4 +1,5 @@
-import { type DataCodec, NewerFormatError } from '@troupe/core'
+import type { DataCodec } from '@troupe/core'
+import { NewerFormatError } from '@troupe/core/internal'
 import type { Saved, SessionMachine } from './sessions.ts'
 import type { StateChunks } from './storage.ts'
 

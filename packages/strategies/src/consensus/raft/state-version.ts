@@ -1,5 +1,4 @@
-import { NewerFormatError } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { NewerFormatError, toError } from '@troupe/core/internal'
 
 /** The key of a machine's {@link StateVersions}. It is a symbol, because the machines of users may have any named member. */
 export const VERSIONS: unique symbol = /* @__PURE__ */ Symbol('troupe.stateVersions')

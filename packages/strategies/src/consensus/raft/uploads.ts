@@ -2,7 +2,8 @@
  * A large operation goes through the log in parts, so that heartbeats and other operations pass between them. Each member collects
  * the parts, and applies the whole operation at the entry of the last one. So the operation is atomic, and outlasts elections.
  */
-import { DataCodec, type Deferred } from '@troupe/core'
+import type { Deferred } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { RaftRefusedError } from './errors.ts'
 import { joined } from './state-pieces.ts'
 

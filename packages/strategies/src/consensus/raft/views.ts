@@ -1,6 +1,6 @@
-import { type Context, is, requireOptions } from '@troupe/core'
+import type { Context } from '@troupe/core'
 import { tellAhead } from '@troupe/core/hooks/internal'
-import { logRetry, patiently } from '@troupe/core/internal'
+import { is, logRetry, patiently, requireOptions } from '@troupe/core/internal'
 import { type Configuration, committedBy, type QuorumSizes } from './core/configuration.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'

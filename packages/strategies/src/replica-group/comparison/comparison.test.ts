@@ -1,5 +1,6 @@
 // [slow]
-import { DataCodec, protocol } from '@troupe/core'
+import { protocol } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { drill } from '@troupe/testkit'
 import test from 'ava'
 import { Asynchronous, query, replicaGroup, replicated } from '../../replication/index.ts'

@@ -1,4 +1,5 @@
-import { checksum, hash32 } from '@troupe/core'
+import { hash32 } from '@troupe/core'
+import { checksum } from '@troupe/core/internal'
 
 /** The cost of a value beside its characters or bytes, in the unit of `ValueHash.size`. */
 const VALUE_SIZE = 8

@@ -1,6 +1,6 @@
 /** The backup of a group is that of a Raft member without entries, whose head also names the group. A restore replays no operation. */
-import { DataCodec, InvalidOptionError } from '@troupe/core'
-import { BackupError } from '@troupe/core/internal'
+import { InvalidOptionError } from '@troupe/core'
+import { BackupError, DataCodec } from '@troupe/core/internal'
 import { checkRaftBackup, stateBackup } from '../../consensus/raft/backup.ts'
 import type { RunningMember } from '../../consensus/raft/raft.ts'
 import { type Pause, piecesOf } from '../../consensus/raft/state-pieces.ts'

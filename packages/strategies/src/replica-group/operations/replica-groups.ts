@@ -1,13 +1,5 @@
-import {
-  type ActorSystem,
-  checkOptions,
-  type Extension,
-  extension,
-  InvalidOptionError,
-  is,
-  type Ref,
-} from '@troupe/core'
-import { BackupError, checkSystem, storeActions } from '@troupe/core/internal'
+import { type ActorSystem, type Extension, extension, InvalidOptionError, type Ref } from '@troupe/core'
+import { BackupError, checkOptions, checkSystem, is, storeActions } from '@troupe/core/internal'
 import type { Settings } from '../options.ts'
 import type { HostMessages } from '../roster.ts'
 import { bytesOf, checked, type GroupBackupChunks, type GroupBackupSummary } from './backup-format.ts'

@@ -1,5 +1,5 @@
-import { type Clock, checkOptions, hash32, InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
-import { type Handler, handlerOf, lostClassIn, roleOf } from '@troupe/core/internal'
+import { type Clock, hash32, InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { checkOptions, type Handler, handlerOf, lostClassIn, roleOf } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'
 import { type ActorSnapshot, copyOf, isActorSnapshot, type Program } from './program.ts'

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 
 /** The user's code in a group: a state machine or a replicated actor. */

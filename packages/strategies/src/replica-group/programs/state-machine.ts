@@ -1,4 +1,5 @@
-import { InvalidOptionError, is } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'

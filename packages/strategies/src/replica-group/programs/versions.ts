@@ -1,4 +1,5 @@
-import { InvalidOptionError, is, type OptionCheck } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is, type OptionCheck } from '@troupe/core/internal'
 import type { StateVersions } from '../../consensus/raft/state-version.ts'
 import { copyOf } from './program.ts'
 

@@ -1,4 +1,5 @@
-import { type Assertions, type TestRunner, withAssertions } from '@troupe/core/testing'
+import type { Assertions, TestRunner } from '@troupe/core/testing'
+import { withAssertions } from '@troupe/core/testing/internal'
 import type { CacheStore } from '../../caching/stores/store.ts'
 
 /** An empty store for one test. */

@@ -1,4 +1,5 @@
-import { type TestRunner, withAssertions } from '@troupe/core/testing'
+import type { TestRunner } from '@troupe/core/testing'
+import { withAssertions } from '@troupe/core/testing/internal'
 
 /** Checks by the title of their rule. A check returns how the rule is broken, or null. */
 export type Rules<S> = Readonly<Record<string, (subject: S) => string | null>>

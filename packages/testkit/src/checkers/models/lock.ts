@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core'
+import { checkOptions, is } from '@troupe/core/internal'
 import { asWritten } from '../../json.ts'
 import { canonical } from '../canonical.ts'
 import type { Action } from '../history.ts'

@@ -1,4 +1,5 @@
-import { InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
+import { is, requireOptions } from '@troupe/core/internal'
 
 /** Options of {@link DiskAtlas}. */
 export interface DiskAtlasOptions {

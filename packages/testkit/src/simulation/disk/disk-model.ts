@@ -1,4 +1,4 @@
-import { checkOptions, is, requireOptions } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal'
 
 /**
  * Latencies and faults of a simulated disk. All random draws are integers, so that they are the same on every engine.

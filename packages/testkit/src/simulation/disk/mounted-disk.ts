@@ -1,16 +1,15 @@
 import {
-  checkFileName,
-  checkOptions,
   type Disk,
   DiskFailedError,
   type DiskFile,
   type DiskLock,
   FileInUseError,
   FileNotFoundError,
-  is,
   type OpenOptions,
   type Scheduler,
 } from '@troupe/core'
+import { checkFileName } from '@troupe/core/hooks/internal'
+import { checkOptions, is } from '@troupe/core/internal'
 import { type Call, CallQueue, failedCall, type RunCall } from './call-queue.ts'
 import type { DiskEvent } from './disk-event.ts'
 import { type DiskState, MountedFile } from './mounted-file.ts'

@@ -1,4 +1,5 @@
-import { checkExtent, DiskFailedError, type DiskFile, DiskFullError, FileClosedError } from '@troupe/core'
+import { DiskFailedError, type DiskFile, DiskFullError, FileClosedError } from '@troupe/core'
+import { checkExtent } from '@troupe/core/hooks/internal'
 import { type Call, CallQueue, failedCall, type RunCall } from './call-queue.ts'
 import type { DiskEvent, DiskFault } from './disk-event.ts'
 import type { DiskFaults } from './disk-faults.ts'

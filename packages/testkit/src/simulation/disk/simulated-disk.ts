@@ -1,4 +1,6 @@
-import { checkFileName, type Disk, is, type Random, requireOptions, type Scheduler } from '@troupe/core'
+import type { Disk, Random, Scheduler } from '@troupe/core'
+import { checkFileName } from '@troupe/core/hooks/internal'
+import { is, requireOptions } from '@troupe/core/internal'
 import type { DiskAtlas } from './disk-atlas.ts'
 import type { DiskEvent } from './disk-event.ts'
 import { DiskFaults } from './disk-faults.ts'

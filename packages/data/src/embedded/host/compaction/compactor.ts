@@ -8,9 +8,8 @@ import {
   InvalidOptionError,
   type Protocol,
   protocol,
-  Serial,
 } from '@troupe/core'
-import { logRetry, nodeOf } from '@troupe/core/internal'
+import { logRetry, nodeOf, Serial } from '@troupe/core/internal'
 import { replyWith } from '../../../shards/replies.ts'
 import type { NodeFolder } from '../../folder/node-folder.ts'
 import { nodeWitness } from '../../folder/witness.ts'

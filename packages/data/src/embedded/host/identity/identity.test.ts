@@ -6,15 +6,8 @@ import { PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { SimulatedDisk } from '@troupe/testkit'
 import test from 'ava'
-import {
-  ByRange,
-  entities,
-  entity,
-  KeyspaceFolderError,
-  KeyspaceOptionsError,
-  keyspace,
-  readFolders,
-} from '../../../index.ts'
+import { ByRange, entities, entity, keyspace, readFolders } from '../../../index.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError } from '../../../rows/errors.ts'
 import { type Program, StoreCluster } from '../../../testing/store-cluster.ts'
 
 const ALONE: Program = { minMembers: 1, seeds: [] }

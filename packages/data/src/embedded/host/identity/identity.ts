@@ -1,6 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { assert, CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
 import { plainTerms, releaseOf, type ShardMap } from '../../../shards/shard-map.ts'
 import { CURRENT, releaseName } from '../../../shards/versions.ts'

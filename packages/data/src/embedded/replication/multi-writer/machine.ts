@@ -1,4 +1,5 @@
-import { DataCodec, hash32, NewerFormatError } from '@troupe/core'
+import { hash32 } from '@troupe/core'
+import { DataCodec, NewerFormatError } from '@troupe/core/internal'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import { BTree } from '../../../rows/b-tree.ts'
 import { isPageFull } from '../../../rows/limits.ts'

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 
 /** A version vector: the number of writes of each replica that a value includes, by replica id. Plain data. */
 export type Versions = Readonly<Record<string, number>>

@@ -1,5 +1,5 @@
-import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
-import { nodeOf, withLag } from '@troupe/core/internal'
+import type { Actor, ActorSystem, Ref } from '@troupe/core'
+import { checkOptions, is, nodeOf, withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { hasReached } from '../catch-up.ts'

@@ -1,4 +1,4 @@
-import { NewerFormatError } from '@troupe/core'
+import { NewerFormatError } from '@troupe/core/internal'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import type {
   Batch,

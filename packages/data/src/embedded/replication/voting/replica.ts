@@ -3,13 +3,12 @@ import {
   actor,
   alwaysResume,
   type Context,
-  DataCodec,
   type Deferred,
   type Protocol,
   protocol,
   type Ref,
 } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { DataCodec, logRetry } from '@troupe/core/internal'
 import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import type { Consensus } from '../consensus.ts'

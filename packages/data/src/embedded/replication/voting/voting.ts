@@ -4,13 +4,11 @@ import {
   actor,
   alwaysResume,
   InvalidOptionError,
-  is,
   type Protocol,
   protocol,
   type Ref,
-  requireOptions,
 } from '@troupe/core'
-import { retry, withLag } from '@troupe/core/internal'
+import { is, requireOptions, retry, withLag } from '@troupe/core/internal'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
 import type { RowsClient } from '../../../shards/group-client.ts'

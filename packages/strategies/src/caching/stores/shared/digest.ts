@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 
 const codec = new DataCodec()
 

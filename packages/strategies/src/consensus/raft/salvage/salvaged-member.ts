@@ -1,4 +1,5 @@
-import { DataCodec, type Disk } from '@troupe/core'
+import type { Disk } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import { type EntryId, ORIGIN } from '../core/raft-log.ts'
 import { wholeBatchesIn } from '../state-pieces.ts'
 import { numbersOf, recordAt, recordsIn } from '../storage/file-record.ts'

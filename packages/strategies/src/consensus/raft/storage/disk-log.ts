@@ -1,4 +1,5 @@
-import { type Disk, type DiskLock, FileInUseError, Serial } from '@troupe/core'
+import { type Disk, type DiskLock, FileInUseError } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
 import type { StorageHost } from '../storage.ts'
 import { type LogNames, OpenLog } from './open-log.ts'
 import { Scrubber } from './scrubbing.ts'

@@ -1,4 +1,5 @@
-import { type Disk, FileClosedError, Serial } from '@troupe/core'
+import { type Disk, FileClosedError } from '@troupe/core'
+import { Serial } from '@troupe/core/internal'
 import type { SnapshotId } from '../core/message.ts'
 import type { EntryId } from '../core/raft-log.ts'
 import type { Persist, Stored } from '../core/ready.ts'

@@ -1,4 +1,5 @@
-import { checkOptions, type Disk, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { type Disk, InvalidOptionError } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal'
 import type { RaftStorage } from '../storage.ts'
 import { DiskLog } from './disk-log.ts'
 import { DiskStorage } from './disk-storage.ts'

@@ -1,4 +1,5 @@
-import { checksum, type DataCodec, type Disk, type DiskFile } from '@troupe/core'
+import type { DataCodec, Disk, DiskFile } from '@troupe/core'
+import { checksum } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '../errors.ts'
 
 /**

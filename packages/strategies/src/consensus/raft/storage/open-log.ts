@@ -1,4 +1,5 @@
-import { DataCodec, type Disk, type DiskFile, FileClosedError, FileNotFoundError, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, FileClosedError, FileNotFoundError } from '@troupe/core'
+import { DataCodec, Serial } from '@troupe/core/internal'
 import type { SnapshotId } from '../core/message.ts'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { Persist } from '../core/ready.ts'

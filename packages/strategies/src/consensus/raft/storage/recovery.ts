@@ -1,4 +1,5 @@
-import { DataCodec, type Disk } from '@troupe/core'
+import type { Disk } from '@troupe/core'
+import { DataCodec } from '@troupe/core/internal'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { HardState } from '../core/ready.ts'
 import { RaftStorageDamagedError } from '../errors.ts'

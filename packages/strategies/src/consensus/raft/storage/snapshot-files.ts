@@ -1,5 +1,6 @@
-import { DataCodec, type Disk, type DiskFile, FileNotFoundError, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, FileNotFoundError } from '@troupe/core'
 import { checkFormat } from '@troupe/core/hooks/internal'
+import { DataCodec, Serial } from '@troupe/core/internal'
 import type { SnapshotId } from '../core/message.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { ArchivedEntries, StateChunks, StoredSnapshot } from '../storage.ts'

@@ -1,4 +1,5 @@
-import { DataCodec, type Disk, Serial } from '@troupe/core'
+import type { Disk } from '@troupe/core'
+import { DataCodec, Serial } from '@troupe/core/internal'
 import { contentOf, recordOf, recordsIn } from './file-record.ts'
 
 /** A place in a log. */

@@ -1,0 +1,10 @@
+// For the other packages of Troupe and their tests: these may change with any version.
+
+export { createSystemSpeaking } from '../create-system.ts'
+export { DIALECT } from '../remoting/wire/dialect.ts'
+export { nanoidFrom } from '../runtime/ids.ts'
+export { withAssertions } from './assertions.ts'
+export { behaviourContract, behaviourProtocols, patient } from './behaviour-contract.ts'
+export { cbor, sealed, sealedBytes, Tagged } from './raw-frames.ts'
+export { FrameWords, giveUpEncoding, workAtHand } from './simulation.ts'
+export { LinkRecorder } from './transport-stage.ts'
