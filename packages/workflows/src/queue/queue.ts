@@ -18,14 +18,8 @@ import {
   requireOptions,
   statusParts,
 } from '@troupe/core/internal'
-import {
-  type Entities,
-  type EntitiesOptions,
-  type EntityRef,
-  entities,
-  KeyReusedError,
-  KeyspaceLimitError,
-} from '@troupe/data'
+import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { KeyReusedError } from '@troupe/data/internal'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { withSchedules } from '../operations.ts'

@@ -11,7 +11,8 @@ import {
   runDetached,
   warnLimited,
 } from '@troupe/core/internal'
-import { type Entities, KeyspaceLimitError, outsideOfShards, store } from '@troupe/data'
+import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
+import { outsideOfShards } from '@troupe/data/internal'
 import { codec, encodeData } from '../codec.ts'
 import { MAX_DELAY_MS } from '../options.ts'
 import { errorOf, explanationOf, FinalError, messageOf, savedError } from '../thrown.ts'
