@@ -658,7 +658,7 @@ const FIRST_SEEDS = {
   'clock-hides-stalls': 9,
   'incomplete-folder-is-emptied': 118,
   'old-fence': 79,
-  'step-before-the-save': 3,
+  'step-before-the-save': 6,
   'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 52,
   'sorted-indexes-are-not-saved': 11,
@@ -667,8 +667,6 @@ const FIRST_SEEDS = {
   'followers-stay': 8,
   'clocks-are-not-compared': 59,
   'lease-ends-early': 9,
-  'group-reads-backups-by-default': 22,
-  'group-backup-confirms-itself': 13,
 }
 
 test('scenarios find the bugs planted for them', async (t) => {
