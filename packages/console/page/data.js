@@ -1,6 +1,6 @@
 import { count, duration, shortName, size } from './format.js'
 import { html } from './html.js'
-import { hasFault, isSilent, keyspacesOf, silentNodes, storageOf, summaryOf } from './keyspaces.js'
+import { hasFault, keyspacesOf, silentNodes, storageOf, summaryOf } from './keyspaces.js'
 import { storageSignals } from './signals.js'
 
 /** @import { ClusterView } from '../src/cluster-view.ts' */
@@ -62,8 +62,8 @@ function keyspace(name, status, loads, silent, isFaulty, storage) {
     nodes.map((holder) =>
       cell(
         copies.find(({ node }) => node === holder.id),
-        holder.uid === undefined ? holder.name === leader?.name : holder.uid === leader?.uid,
-        holder.name === null || isSilent(holder, silent),
+        leader !== undefined && holder.uid === leader.uid,
+        holder.name === null || silent.has(holder.uid ?? ''),
       ),
     )
   const all = [...loads.values()].map(requestsOf)

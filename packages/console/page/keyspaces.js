@@ -1,5 +1,5 @@
 /** @import { ClusterView } from '../src/cluster-view.ts' */
-/** @import { KeyspaceNode, KeyspaceView } from '@troupe/data/internal' */
+/** @import { KeyspaceView } from '@troupe/data/internal' */
 
 /** The keyspaces by name, as the verdict has seen them. @param {ClusterView} view */
 export function keyspacesOf({ nodes, reporters }) {
@@ -21,17 +21,10 @@ export function hasFault({ verdict = [] }, names) {
   return ofStorage.some(({ severity, subject }) => severity !== 'notice' && names.includes(subject))
 }
 
-/** The uids and names of the members that are unreachable, and may come back. @param {ClusterView} view */
+/** The uids of the members that are unreachable, and may come back. @param {ClusterView} view */
 export function silentNodes({ nodes, self }) {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
-  return new Set(
-    members.filter(({ state, isReachable }) => state === 'up' && !isReachable).flatMap(({ uid, name }) => [uid, name]),
-  )
-}
-
-/** Several nodes may have one name, but a node of preview 2 reports no uid. @param {KeyspaceNode} node @param {ReadonlySet<string>} silent */
-export function isSilent({ uid, name }, silent) {
-  return silent.has(uid ?? name ?? '')
+  return new Set(members.filter(({ state, isReachable }) => state === 'up' && !isReachable).map(({ uid }) => uid))
 }
 
 /**

@@ -34,7 +34,6 @@ import * as memcached from './caching/stores/memcached.ts'
 import { MemoryStore } from './caching/stores/memory.ts'
 import * as redis from './caching/stores/redis.ts'
 import { paxosAcceptor } from './consensus/paxos/acceptor.ts'
-import { activePassiveGuarantee } from './failover/active-passive.ts'
 import { Fence, StaleEpochError } from './failover/fence.ts'
 import { activePassive, type Fenced, fenced, type Grant, type Lease, lease } from './failover/index.ts'
 import * as strategies from './index.ts'
@@ -713,10 +712,6 @@ test('a fenced resource rejects a candidate that was paused past the end of its 
 
   t.is(await within(runtime, resource.ask('read', { epoch: 2 })), 'from the new one')
   t.deepEqual(refusals, ['STALE_EPOCH'])
-  t.is(
-    activePassiveGuarantee.acknowledged,
-    'The service of the active candidate has handled the request during the epoch of its lease.',
-  )
 })
 
 test('a fenced resource answers requests of the present epoch, and rejects those of earlier ones', async (t) => {

@@ -1,5 +1,5 @@
 /**
- * `base ** exponent`, with the same bits on every supported release of Node. Node 24 rounds the operator differently from Node 22, and
+ * `base ** exponent`, with the same bits on every release of Node. V8 has changed how the operator rounds, and
  * one bit in a message or a delay changes the hash of a simulated run. `Math.exp` and `Math.log` agree, which power.test.ts checks.
  *
  * @param base not negative, unless the exponent is a whole number of 0 or more

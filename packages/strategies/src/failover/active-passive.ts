@@ -16,7 +16,6 @@ import {
 import { relay } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
-import type { Guarantee } from '../replication/guarantee.ts'
 
 export interface ActivePassiveOptions<P> {
   readonly lease: Ref<Lease>
@@ -48,14 +47,6 @@ export class NotActiveError extends TroupeError {
   constructor(owner: string) {
     super(`"${owner}" is on standby; send the request to the active instance, or retry after a failover`)
   }
-}
-
-export const activePassiveGuarantee: Guarantee = {
-  acknowledged: 'The service of the active candidate has handled the request during the epoch of its lease.',
-  reads:
-    'The active candidate answers. After a pause, a candidate may answer once more before it learns that it is no longer active.',
-  losesWhen:
-    'The active candidate fails: its local state is lost, and the standby starts with only the shared resource.',
 }
 
 interface Inner extends CandidateControl {

@@ -2,7 +2,7 @@ import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, pro
 import { checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import type { Guarantee } from './guarantee.ts'
-import { type Entries, type EntryStorage, KeptEntries, unlessEntriesAreWrong } from './kept-entries.ts'
+import { type EntryStorage, KeptEntries, unlessEntriesAreWrong } from './kept-entries.ts'
 import { compareStamps, type RegisterEntry, type Stamp, UNWRITTEN } from './register-entry.ts'
 import { isReplicas, ReplicaSet, type Replicas } from './replica-set.ts'
 
@@ -206,8 +206,6 @@ export const RegisterReplica: Protocol<RegisterReplica> = protocol<RegisterRepli
 
 /** The storage of a replica. */
 export type RegisterStorage = EntryStorage<RegisterEntry>
-
-export type RegisterEntries = Entries<RegisterEntry>
 
 export interface RegisterReplicaOptions {
   /** The permanent id of this copy, across restarts and moves. Default: the address and path of the actor. */

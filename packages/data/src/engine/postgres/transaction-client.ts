@@ -3,11 +3,6 @@
  * converts or rejects. Troupe imports none of these packages.
  */
 
-/** A connection of `pg`, or a wrapper of any other tool. `text` has the placeholders `$1`, `$2` and so on. */
-export interface TransactionClient {
-  query(text: string, values: unknown[]): Promise<{ readonly rows: readonly { readonly result?: unknown }[] }>
-}
-
 /** The transaction of a driver or an ORM, by its method for raw SQL. */
 export type SqlTransaction =
   | { query(text: string, values: string[]): PromiseLike<unknown> }
