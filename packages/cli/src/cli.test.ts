@@ -207,7 +207,7 @@ test('status and the manual name the same release for a rollback', async (t) => 
 
   t.true(pageOf('operate/update.md').includes(line))
   for (const path of ['operate/update.md', 'upgrading.md'])
-    t.is(pageOf(path).match(/can return to (\S+) at any time/)[1], `${release}.0`, path)
+    t.is(pageOf(path).match(/can return to (\d+\.\d+\.\d+)/)[1], `${release}.0`, path)
 })
 
 test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {
