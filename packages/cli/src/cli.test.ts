@@ -749,7 +749,7 @@ slowTest('sim finds a violation in a project, replay repeats it, and check judge
 
 /** Its actor trusts whatever it is sent. */
 const TRUSTING = `
-import { actor, protocol } from 'troupe'
+import { actor, protocol, stopOnFailure } from 'troupe'
 import { type Scenario, scenario } from 'troupe/testkit'
 
 const Till = protocol<{ pay: (bill: { amount: number }) => number }>('till')
@@ -761,7 +761,7 @@ export const trusting: Scenario = scenario({
   durationMs: 10_000,
   async start(node) {
     const system = await node.createSystem()
-    system.register(Till, system.spawn(till))
+    system.register(Till, system.spawn(till, { supervise: stopOnFailure }))
   },
 })
 `
