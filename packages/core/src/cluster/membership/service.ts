@@ -391,7 +391,7 @@ export class MembershipService {
     else if (lacking.length > 0)
       this.#log.warn(
         `waiting to form a cluster: this node needs a majority of its seeds, and does not reach ${lacking.join(', ')}; ` +
-          'start those nodes, or correct SEEDS. A node that starts a cluster alone lists only its own address',
+          'start those nodes, or remove retired ones from SEEDS. A node that starts a cluster alone lists only its own address',
       )
   }
 }
