@@ -30,7 +30,7 @@ export async function runActors(
     world.add(`caller-${i}`, async (machine) => {
       const { others, random, runtime } = machine
       const system = await machine.createSystem({ seeds: others })
-      const front = system.spawn(balancer<Work>({ strategy: strategyOf, follow: Work }))
+      const front = system.spawn(balancer<Work>({ strategy: strategyOf(random), follow: Work }))
       const arrive = async (): Promise<void> => {
         if (sent++ >= requests) return
         runtime.scheduler.after(exponential(everyMs, random), arrive)

@@ -315,9 +315,11 @@ slowTest('sim blames the loop that has ended a process, and not an earlier slow 
   writeFileSync(
     file,
     `import { scenario } from '@troupe/testkit'
+    // A run traps this function, unless it was captured before.
+    const { threadCpuUsage } = process
     function compute(ms) {
-      const endUs = process.threadCpuUsage().user + ms * 1_000
-      while (process.threadCpuUsage().user < endUs) for (let i = 0; i < 100_000; i++);
+      const endUs = threadCpuUsage().user + ms * 1_000
+      while (threadCpuUsage().user < endUs) for (let i = 0; i < 100_000; i++);
     }
     export const slow = scenario({
       name: 'slow',
