@@ -24,6 +24,7 @@ export type AnyProtocol = Record<string, (payload: unknown) => unknown>
 /** An actor of any protocol and arguments. */
 export interface AnyDefinition {
   readonly id: string
+  readonly options?: { readonly supervise?: SpawnOptions['supervise'] | undefined }
   setup(context: never, args: never): object
 }
 
