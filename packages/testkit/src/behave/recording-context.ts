@@ -1,4 +1,5 @@
 import type {
+  Actor,
   AnyRef,
   Caller,
   Cancellable,
@@ -24,7 +25,7 @@ export type AnyProtocol = Record<string, (payload: unknown) => unknown>
 /** An actor of any protocol and arguments. */
 export interface AnyDefinition {
   readonly id: string
-  readonly options?: { readonly supervise?: SpawnOptions['supervise'] | undefined }
+  readonly options?: NonNullable<Actor<unknown>['options']>
   setup(context: never, args: never): object
 }
 
