@@ -25,7 +25,7 @@ test('the package troupe exports only the names that the manual shows, and the t
   )
 })
 
-test('the entry points for pages use no method that Safari 18 lacks', async (t) => {
+test('the entry points for pages use no method that Safari 18.2 lacks', async (t) => {
   const entries = ['client', 'transport-ws/browser', 'data/client', 'workflows/client', 'http-client', 'react', 'rx']
   const { outputFiles } = await build({
     entryPoints: entries.map((entry) => sourceOf(`./${entry}`)),

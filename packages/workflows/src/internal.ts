@@ -4,5 +4,3 @@ export type { Progress } from './bulk.ts'
 export type { JobDetails, JobInfo } from './queue/messages.ts'
 export type { Schedule } from './schedule.ts'
 export type * from './views.ts'
-
-export type { RunRow, RunView } from './views.ts'

@@ -78,7 +78,6 @@ export { logOf } from '../system/actor-log.ts'
 export { checkExtent, checkFileName } from '../runtime/disk.ts'
 export { isInGrace } from '../runtime/grace.ts'
 export { withoutIsolation } from '../runtime/isolation.ts'
-export type { Defect } from '../system/status-parts.ts'
 
 // For transport-ws
 

@@ -34,15 +34,10 @@ export const statusVerdict: Extension<StatusVerdict> = extension(
   (): StatusVerdict => ({ read: null }),
 )
 
-/** A mistake in the user's code that a node has found and logged. */
-export interface Defect {
-  readonly text: string
-}
-
-/** Gives a drill the defects, which a restart of their node would remove from any status. */
+/** Gives a drill the mistakes that a node has found in the user's code. A restart of that node would remove them from any status. */
 export interface DefectListener {
   /** Null outside of drills. */
-  report: ((defect: Defect) => void) | null
+  report: ((defect: string) => void) | null
 }
 
 export const defects: Extension<DefectListener> = extension('defects', (): DefectListener => ({ report: null }))

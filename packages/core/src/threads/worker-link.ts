@@ -41,7 +41,7 @@ await import(troupe.module).catch((error) => {
   if (error?.code === 'ERR_MODULE_NOT_FOUND') error.message = error.message.replace(/ imported from data:.*/, '')
   // Type stripping rejects enums, and keeps the import of a type that lacks the word "type".
   const mayNeedCompiler = error?.code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX' || /not provide an export/.test(error?.message)
-  if (mayNeedCompiler && troupe.module.endsWith('ts')) error.message += '; Node only strips types, so install tsx to compile TypeScript'
+  if (mayNeedCompiler && troupe.module.endsWith('ts')) error.message += '; Node only strips types, so install tsx, and outside Vitest and Jest run with --import tsx'
   throw error
 })
 if (troupe.serve === undefined)

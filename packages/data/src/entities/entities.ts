@@ -301,11 +301,6 @@ export class Entities<P> {
     return this.#saved.indexed(options)
   }
 
-  /** Always true: every node that works beside this one supports values of 15 MiB. */
-  get allowsLargeValues(): boolean {
-    return true
-  }
-
   /** The nodes, and how many replicas are missing or rebalancing. */
   status(options: AskOptions = {}): Promise<KeyspaceStatus> {
     return this.#states.status(options)

@@ -748,7 +748,7 @@ slowTest(
     const ref = start(system!, { members: ['a'] })
     const client = system!.spawn(raftClient(Things))
     await client.ask('write', 'first')
-    await Promise.all(Array.from({ length: 4_096 }, () => ref.ask('$open')))
+    await Promise.all(Array.from({ length: 4_096 }, (_, i) => ref.ask('$open', `client ${i}`)))
 
     await t.throwsAsync(client.ask('write', 'second'), { message: /session .* has expired/ })
     t.is(await client.ask('write', 'third'), 2)

@@ -19,13 +19,14 @@ import {
   manualRuntime,
   registerModel,
   SimulatedDisk,
+  World,
   within,
 } from '@troupe/testkit'
 import { checkLinearizable } from '@troupe/testkit/internal'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { recordOf } from '../consensus/raft/storage/file-record.ts'
-import { diskEntries, quorumRegister, type RegisterEntry, type RegisterReplica, registerReplica } from './index.ts'
+import { diskEntries, quorumRegister, type RegisterEntry, RegisterReplica, registerReplica } from './index.ts'
 import { QuorumRegister } from './quorum-register.ts'
 import { NoMajorityError } from './replica-set.ts'
 
@@ -386,3 +387,28 @@ async function contend(seed: number, reads: 'linearizable' | 'regular'): Promise
   await within(runtime, system.stop())
   return history
 }
+
+test('a quorum register waits for the slow replica with a key that a restarted one has lost', async (t) => {
+  const world = new World({ mode: 'fifo' })
+  for (const id of ['a', 'b', 'c']) {
+    world.add(id, async (node) => {
+      const system = await node.createSystem({ seeds: node.others, log: false })
+      system.register(RegisterReplica, system.spawn(registerReplica({ id })))
+    })
+  }
+  await world.start()
+  await world.advance(500)
+  const { system } = world.nodes.get('c')
+  let replicas = system.findAll(RegisterReplica).filter(({ address }) => address !== system.address)
+  const register = new QuorumRegister({ replicas: () => replicas, size: 3, writer: 'w' })
+  await world.during(register.write('k', 'v'))
+  world.crash('b')
+  await world.during(world.boot('b'))
+  await world.advance(2_000)
+  replicas = system.findAll(RegisterReplica)
+  world.network.setModel({ minLatencyMs: 200 }, 'a', 'c')
+
+  t.is(replicas.length, 3)
+  t.deepEqual(await world.during(register.keys()), ['k'])
+  t.is(await world.during(register.read('k')), 'v')
+})

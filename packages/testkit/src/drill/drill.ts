@@ -118,7 +118,7 @@ async function runStage<App>(
     killed: platform.killed,
     needlessSteps,
     recoveryMs: answersMs - endMs,
-    problems: [...problems, defect?.text, status.operator].filter((problem) => problem !== undefined),
+    problems: [...problems, defect, status.operator].filter((problem) => problem !== undefined),
   }
   return {
     requests: requests.length,

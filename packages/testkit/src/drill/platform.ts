@@ -1,4 +1,3 @@
-import type { Defect } from '@troupe/core/hooks/internal'
 import { defects, toError } from '@troupe/core/internal'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
@@ -34,7 +33,7 @@ export class Platform<App> {
   readonly work: WorkLog
   readonly restartMs: number
   /** The defects that any node has found since the start. */
-  readonly defects: Defect[] = []
+  readonly defects: string[] = []
   /** The bytes that each node has sent to the others. */
   readonly sentBytes: Map<string, number> = new Map()
   isQuiet = false

@@ -123,7 +123,8 @@ const AMBIENT: readonly Ambient[] = [
     when: ([key]) => signsAtRandom(key),
   },
   { owner: util, prefix: 'util.', names: ['debounce', 'throttle'], wayOut: TIMER },
-  { owner: navigator.locks, prefix: 'navigator.locks.', names: ['request', 'query'], wayOut: HOST },
+  // The `navigator` of jsdom has no locks.
+  { owner: navigator.locks ?? {}, prefix: 'navigator.locks.', names: ['request', 'query'], wayOut: HOST },
   { owner: timers, prefix: 'timers.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises, prefix: 'timers/promises.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises.scheduler, prefix: 'scheduler.', names: ['wait', 'yield'], wayOut: TIMER },

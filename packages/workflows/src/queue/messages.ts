@@ -271,8 +271,8 @@ export interface PartitionMessages {
   result: (request: JobName & { readonly hasKeepMs: boolean }) => Ending | 'not-found' | 'not-kept' | null
   pause: (isPaused: boolean) => void
   pauseFor: (forMs: number) => void
-  /** Removes those of the jobs that are waiting or delayed, and with `orReplacement` the replacement of an active one. @returns their number */
-  purge: (jobs: readonly (JobName & { readonly orReplacement?: boolean })[]) => number
+  /** Removes those of the jobs that are waiting or delayed, and the replacement of an active one. A node of 0.5.0 needs `orReplacement` for that. @returns their number */
+  purge: (jobs: readonly (JobName & { readonly orReplacement: true })[]) => number
   /** With `inAnyGroup`, it returns the first job with that id. `withWait` adds the `JobWait`. */
   get: (job: JobName & { readonly inAnyGroup?: true; readonly withWait?: true }) => FoundJob | null
   /** With `isSorted`, the jobs of a status come from its index, each with its `JobWait`. Such a listing may miss or repeat a job that changes meanwhile. */

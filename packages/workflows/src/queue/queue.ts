@@ -511,7 +511,9 @@ export class Queue<T> {
     const timeoutMs = this.#timeoutMs
     function* removalsOf(lane: Lane, jobs: readonly JobName[]): Generator<BulkAction> {
       for (let start = 0; start < jobs.length; start += size) {
-        const some = jobs.slice(start, start + size).map(({ id, group }) => ({ id, group, orReplacement: true }))
+        const some = jobs
+          .slice(start, start + size)
+          .map(({ id, group }) => ({ id, group, orReplacement: true as const }))
         const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
         yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
       }

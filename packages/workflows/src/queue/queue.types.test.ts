@@ -9,7 +9,7 @@ function annotated(_: string, { starts, postpone, publish }: WorkContext): void 
 }
 mails.work(annotated)
 
-// The contexts of unit tests that were written for preview 3 and for 0.1.0.
+// The context of a unit test needs only the fields that `WorkContext` requires.
 const first: WorkContext = { id: 'a', group: null, attempt: 1, signal }
 annotated('ada', first)
 annotated('ada', { ...first, starts: 1, postpone: (delayMs) => void delayMs.toFixed() })

@@ -49,7 +49,7 @@ export class Lanes {
   of(to: To): Lane {
     const last = this.#last
     if (last !== null && last.to === to) return last
-    const lane = this.#byTo.getOrInsertComputed(keyOf(to), () => new Lane(to))
+    const lane = this.#byTo.get(keyOf(to)) ?? this.#byTo.getOrInsert(keyOf(to), new Lane(to))
     this.#last = lane
     return lane
   }

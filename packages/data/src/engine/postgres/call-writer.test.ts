@@ -97,6 +97,16 @@ slowTest('an outbox rejects calls after its transaction, and serves the next one
   }
 })
 
+slowTest('after a write, a call on a client of pg keeps its place before and after a queued end', async (t) => {
+  const begin = () => client.query('BEGIN; CREATE TEMPORARY TABLE orders (id int) ON COMMIT DROP')
+  await begin()
+  await Promise.all([outbox(client).add('mails', 1, { id: 'before' }), client.query('COMMIT')])
+  await begin()
+  await Promise.all([client.query('ROLLBACK'), t.throwsAsync(outbox(client).add('mails', 1), OUTSIDE)])
+
+  t.deepEqual(await taken(), ['before'])
+})
+
 slowTest('a call that nobody awaits does not outlive a rollback', async (t) => {
   for (const each of [client, wrapped(client)]) {
     await client.query('BEGIN')

@@ -20,6 +20,8 @@ const MARK: Statement = {
   values: [],
 }
 const IF_MARKED = ` WHERE current_setting('troupe.mark', true) <> ''`
+/** Only a transaction that has written has an id, so a statement that commits by itself has none yet. */
+const IF_WRITING = ' WHERE pg_current_xact_id_if_assigned() IS NOT NULL'
 
 /** The SQL around the value of each parameter. */
 const PARAMETERS = {
@@ -68,6 +70,10 @@ export class PostgresCallWriter implements CallWriter {
   async #call(name: string, values: Arguments): Promise<unknown> {
     const select = (condition = ''): Promise<unknown> =>
       this.#select(statementOf(`${this.#schema}.${name}`, values, condition))
+    // The usual call takes one statement, and so keeps its place among statements that nobody awaits.
+    const early = this.#isPgInTransaction() ? await select(IF_WRITING) : undefined
+    if (early !== undefined) return early
+
     const marked = await send(this.#client, MARK)
     if (typeof valueIn(marked) !== 'string') {
       const what = `${methodOf(this.#client)}() of the client has returned no rows, so nothing was added`
@@ -80,6 +86,12 @@ export class PostgresCallWriter implements CallWriter {
     // The transaction may have ended between the two statements. Then the mark was `later`, but a new one is `first`.
     if (valueIn(marked) === 'later' && valueIn(await send(this.#client, MARK)) === 'first') throw outsideTransaction()
     return select()
+  }
+
+  /** The status of a `pg` client is that after its last finished statement. A queued `ROLLBACK` may end the transaction. */
+  #isPgInTransaction(): boolean {
+    const client = this.#client as { readonly getTransactionStatus?: unknown }
+    return typeof client.getTransactionStatus === 'function' && client.getTransactionStatus() === 'T'
   }
 
   async #select(statement: Statement): Promise<unknown> {

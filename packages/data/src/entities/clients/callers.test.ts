@@ -193,15 +193,14 @@ test('a client reaches no job and no $ handler that another node lists, and no l
 })
 
 slowTest(
-  'without rules a client reaches no job and no $ handler, and any other alarm handler is reported',
+  'without rules a client reaches no job and no $ handler, and any other alarm handler is refused',
   async (t) => {
-    const { cluster, errorOf, send } = await setUpAlarms({ expose: [entitiesOf(Room)] })
+    const { errorOf, send } = await setUpAlarms({ expose: [entitiesOf(Room)] })
     for (const name of ['work', '$due']) {
       t.is(await errorOf(name, { attempts: 1, onGiveUp: '$due' }), undefined)
       t.deepEqual(await send(name), ['rejected'])
     }
-    t.is(await errorOf('due'), undefined)
-    t.is(cluster.log.filter((line) => /clients can call the alarm handler "due"/.test(line)).length, 1)
+    t.regex(await errorOf('due'), /start its name with \$/)
     t.regex(await errorOf('due', { id: '1' }), /start its name with \$/)
     t.regex(await errorOf('work', { attempts: 1, onGiveUp: 'due' }), /start its name with \$/)
   },

@@ -6,7 +6,7 @@ import type { Activation } from '../activation/activation.ts'
 import type { AlarmTime, PendingAlarm } from '../api/entity.ts'
 import { exposureOf } from '../api/exposure.ts'
 import { handlerOf, roleOf } from '../api/handlers.ts'
-import { type Alarm, DEFAULT_RETRY, isPlain, type Retry } from '../format/alarm.ts'
+import { type Alarm, DEFAULT_RETRY, type Retry } from '../format/alarm.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { type AnyAlarmOptions, dueTime, MAX_MS } from '../runner/declarations.ts'
 import type { AnyProtocol } from '../runner/life.ts'
@@ -74,10 +74,7 @@ export function checkHandlers(type: HostedType, alarm: Alarm, handlers: object):
       throw new InvalidOptionError(call, 'name', 'a message that "expose" does not list for clients', name)
     if (exposure === null || (isJob && name === alarm.name)) continue
     const wayOut = 'start its name with $, or list the allowed messages in entitiesOf'
-    if (!isPlain(alarm))
-      throw new InvalidOptionError(call, 'name', `a handler that clients cannot call (${wayOut})`, name)
-    // Released programs may rely on it.
-    type.warn(`clients can call the alarm handler "${name}" of "${type.name}"; ${wayOut}`, `exposed ${name}`)
+    throw new InvalidOptionError(call, 'name', `a handler that clients cannot call (${wayOut})`, name)
   }
 }
 

@@ -120,8 +120,8 @@ export class Commands {
   }
 
   /** Opens a client session. @param name identifies the request, so that a repetition gets the same session */
-  open(name: string | undefined): Deferred<unknown> | Forwarded {
-    if (typeof name !== 'string') return this.write([OPEN])
+  open(name: string): Deferred<unknown> | Forwarded {
+    if (typeof name !== 'string') return this.#member.refuse('malformed')
     const opened = this.proposals.openedBy(OPENING + name)
     return opened === undefined ? this.write([OPEN], OPENING + name) : this.#answerAgain(opened, true)
   }

@@ -39,7 +39,7 @@ export interface RaftGroup<O, R, Q, A> {
   settle: (members: readonly string[]) => boolean
 
   /** Opens a session for a {@link RaftClient}. Returns its number. Repetitions of a request have the same name. */
-  $open: (request?: string) => number
+  $open: (request: string) => number
   /** An operation of a session. It is applied once, however often it is sent. */
   $write: (request: SessionWrite<O>) => R
   /** A `read` in the order of a session's operations. */

@@ -113,6 +113,6 @@ export class Comparison {
       `replica group "${name}" has ${difference} on ${this.#system.name} and ${node}, so a failover may change acknowledged writes; ` +
       'make the code deterministic, change nothing in a query, keep the whole state in its snapshot, and raise its version when a rule changes'
     this.#ctx.log.warn(text)
-    this.#system.extension(defects).report?.({ text })
+    this.#system.extension(defects).report?.(text)
   }
 }

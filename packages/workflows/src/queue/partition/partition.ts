@@ -181,7 +181,7 @@ export class Partition {
     const found = await Promise.all(names.map((name) => parts.jobs.get(keyOf(name))))
     const backlog = found.filter((job) => job !== undefined).filter((job) => isBacklog(infoOf(parts, job)))
     await this.#removeAll(backlog, REMOVED)
-    const replaced = names.filter((name) => name.orReplacement && parts.leases.of(keyOf(name))?.job.isReplaced)
+    const replaced = names.filter((name) => parts.leases.of(keyOf(name))?.job.isReplaced)
     for (const name of replaced) this.#removeReplacement(parts.leases.of(keyOf(name))!.job)
     return backlog.length + replaced.length
   }
