@@ -493,7 +493,6 @@ const takers: Readonly<Partial<Record<keyof typeof exported, Taker>>> = {
   activePassive: strategies.activePassive,
   fenced: (odd) => strategies.fenced(definition, odd),
   PrimaryBackup: (odd) => new strategies.PrimaryBackup(odd),
-  QuorumRegister: (odd) => new strategies.QuorumRegister(odd),
   exposed: (odd) => core.createSystem({ name: 'b', expose: [core.exposed(core.protocol('some'), odd)] }),
   quorumRegister: strategies.quorumRegister,
   registerReplica: strategies.registerReplica,
@@ -527,14 +526,14 @@ const parts: Readonly<Record<string, Taker>> = {
 
 /** Exports without options, and errors. */
 const others = `
-  DataCodec Serial SeededRandom askAll checksum checkExtent checkFileName checkOptions consoleSink downAll drawBelow extension fixedRate hash32 keepOldest
-  memoryLease memorySeeds protocol queuedFor randomDispatch readinessOf realRuntime relayed requireOptions staticSeeds tellAll
-  diskDeliveryLog memoryDeliveryLog reachableServices topic topics watchServices fileSeeds nodeDisk
+  SeededRandom askAll downAll extension fixedRate hash32 keepOldest
+  memorySeeds protocol randomDispatch readinessOf realRuntime relayed staticSeeds tellAll
+  diskDeliveryLog reachableServices topic topics watchServices fileSeeds nodeDisk
   events observe peers systemScheduler traceWith untilStopped
-  HashBalancing JumpHash LeastConnections balanced keyOfPayload
+  HashBalancing JumpHash LeastConnections balanced
   Adaptive Arc Fifo Lfu Lru S3Fifo Sieve WTinyLfu Loaded WriteAround WriteThrough tiered
   diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
-  Fence lease query replicated replicaGroups checkGroupBackup
+  lease query replicated replicaGroups checkGroupBackup
   ColumnSharding ListSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `
 

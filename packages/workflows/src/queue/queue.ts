@@ -514,7 +514,7 @@ export class Queue<T> {
         const some = jobs
           .slice(start, start + size)
           .map(({ id, group }) => ({ id, group, orReplacement: true as const }))
-        const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
+        const names = (): typeof some => some.filter((job) => !spared.has(keyOf(job)))
         yield { size: some.length, run: () => lane.afterAdds((one) => one.ask('purge', names(), { timeoutMs })) }
       }
     }
