@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { ActorFailedError, ReplyError } from '../errors.ts'
-import { alwaysResume, oneForOne } from '../supervision/strategies.ts'
+import { alwaysResume, oneForOne, stopOnFailure } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { isPage, refusal, timePasses, watchEnds, world } from '../testing/world.ts'
 import { actor } from './actor.ts'
@@ -656,4 +656,27 @@ test('ctx.ask after an await does not get the deadline of another pending handle
   await runtime.advance(100)
 
   t.is((await answers)[1], 5_000)
+})
+
+test('a child restarts while its failed parent waits for a handler that asks this child', async (t) => {
+  const { runtime, system } = await world()
+  let setups = 0
+  const child = actor('child', () => (++setups === 1 ? fails() : { get: () => 'ok' }))
+  const other = system.spawn(
+    actor('other', () => ({ fails })),
+    { supervise: stopOnFailure },
+  )
+  const parent = system.spawn(
+    actor('parent', (ctx) => {
+      const ref = ctx.spawn(child)
+      return { link: () => ctx.link(other), get: () => ctx.ask(ref, 'get') }
+    }),
+  )
+  parent.tell('link')
+  const answer = parent.ask('get')
+  await runtime.advance(50)
+  other.tell('fails')
+  await runtime.advance(5_000)
+
+  t.is(await answer, 'ok')
 })

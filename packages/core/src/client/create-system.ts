@@ -290,7 +290,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       })()
       return stopping
     },
-    [Symbol.asyncDispose]: (): Promise<void> => system.stop(),
+    [Symbol.asyncDispose]: (): Promise<void> => scheduler.advanceUntil?.(system.stop()) ?? system.stop(),
   }
   return system as unknown as ClientSystem
 }

@@ -17,7 +17,8 @@ export function cohortOf(child: Cell): Cohort<Cell> {
     new Cohort<Cell>({
       concerned,
       get keepsChildren() {
-        return parent.keepsChildren
+        // A lone child also restarts while its parent ends, because a pending handler of the parent may wait for it.
+        return key === child || parent.keepsChildren
       },
       isDown: ({ state, isParked }, restarting) => state === STOPPED || (restarting && isParked),
       isWanted: (member) => waiting(member) > 0,

@@ -27,6 +27,10 @@ test('one warning names a setting that Node loses, and the cause, but not the va
   const causes = {
     '\uFEFF': /byte-order mark/,
     '\uFEFFexport ': /byte-order mark/,
+    'set ': /beside its name/,
+    '$env:': /beside its name/,
+    'export\t': /beside its name/,
+    '\u00A0': /beside its name/,
     'ZONE= \n': /only spaces/,
     'ZONE= \r\n': /only spaces/,
     'ZONE=a\r': /LF or CRLF/,
@@ -43,12 +47,14 @@ test('one warning names a setting that Node loses, and the cause, but not the va
 
 test('a warning names a .env file that is no text in UTF-8', (t) => {
   const text = 'DATA_FOLDER=données\n'
-  const files = [
-    Buffer.from(`\uFEFF${text}`, 'utf16le'),
-    Buffer.from('PORT=1\n', 'utf16le'),
-    Buffer.from(text, 'latin1'),
-    `${text}\0`,
-  ]
+  const files = [Buffer.from(`\uFEFF${text}`, 'utf16le'), Buffer.from('PORT=1\n', 'utf16le'), `${text}\0`]
   for (const content of files)
     t.regex(warningsFor(t, content).warnings.join(), /^Node misreads \S+node\.env, .*save the file as UTF-8/)
+})
+
+test('a byte of Latin-1 is reported in the value of a setting, and nowhere else', (t) => {
+  const inLatin1 = (text) => warningsFor(t, Buffer.from(text, 'latin1')).warnings
+
+  t.regex(inLatin1('DATA_FOLDER=données\n').join(), /^DATA_FOLDER .*save the file as UTF-8/)
+  t.deepEqual(inLatin1('# Größe\nDATA_FOLDER=data\n'), [])
 })

@@ -27,13 +27,22 @@ export function lostVariables(
     const match = /^--env-file(?:-if-exists)?(?:=(.*))?$/.exec(flag)
     return match === null ? [] : (match[1] ?? flags[i + 1] ?? [])
   })
-  // This one shows in the environment, so it is found in a file of any name.
-  const marked = unset.filter((setting) => env[`\uFEFF${setting}`] !== undefined)
-  const others = unset.filter((setting) => !marked.includes(setting))
+  const causes = new Map(settings.map((setting) => [setting, causeIn(env, setting)]))
+  const others = unset.filter((setting) => causes.get(setting) === null)
   return [
-    ...marked.map((setting) => `${setting} in the .env file has no effect, because ${MARK}`),
+    ...[...causes].flatMap(([setting, cause]) => (cause === null ? [] : `${setting} in the .env file ${cause}`)),
     ...[...new Set([...named, '.env'])].flatMap((file) => lostInFile(file, others)),
   ]
+}
+
+/** These mistakes show in the environment, so they are found in a file of any name. @returns null if there is none */
+function causeIn(env: Environment, setting: string): string | null {
+  if (env[setting]?.includes('\uFFFD')) return `has a wrong value, because that is not UTF-8; ${SAVE}`
+  if (env[setting] !== undefined) return null
+  // As in `set NAME=` or `$env:NAME=`.
+  const name = Object.keys(env).find((key) => key.trim().split(/[\s:]/).at(-1) === setting)
+  if (name === undefined) return null
+  return `has no effect, because ${name.includes('\uFEFF') ? MARK : 'a word or a special space is beside its name; write NAME=value'}`
 }
 
 function lostInFile(file: string, unset: readonly string[]): string[] {
@@ -49,12 +58,7 @@ function lostInFile(file: string, unset: readonly string[]): string[] {
     // Node has not read that file either.
     return []
   }
-  let text: string
-  try {
-    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-  } catch {
-    return [`Node misreads ${file}, because it is not UTF-8, but perhaps UTF-16; ${SAVE}`]
-  }
+  let text = new TextDecoder().decode(bytes)
   if (text.includes('\0')) return [`Node misreads ${file}, because it has a NUL character, as UTF-16 does; ${SAVE}`]
 
   const asNodeReads = parseEnv(bytes.toString())

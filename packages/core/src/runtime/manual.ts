@@ -34,6 +34,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
       yield: (task) => void agenda.add(0, task),
       after: (delayMs, task) => agenda.add(delayMs, task),
       afterStandstill: (realMs, task) => agenda.afterStandstill(realMs, task),
+      advanceUntil: (work) => agenda.advanceUntil(work),
     },
     random,
     ids: nanoidFrom(random),
@@ -50,6 +51,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
 /** 2020-01-01T00:00:00Z, which nobody takes for today. */
 const WALL_START_MS = 1_577_836_800_000
 const STILL_CHECKS = 10
+const UNTIL_STEP_MS = 100
 
 interface Entry extends Cancellable {
   readonly atMs: number
@@ -96,6 +98,16 @@ class Agenda {
       await drainPromises()
     }
     this.nowMs = until
+  }
+
+  async advanceUntil(work: Promise<void>): Promise<void> {
+    let isOver = false
+    const over = work.finally(() => {
+      isOver = true
+    })
+    await this.advance(0)
+    while (!isOver) await this.advance(UNTIL_STEP_MS)
+    return over
   }
 
   /** It counts several checks, so that one pause of the process is no standstill. */

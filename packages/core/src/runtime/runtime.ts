@@ -82,6 +82,8 @@ export interface Scheduler {
   afterRealTime?(delayMs: number, task: () => void): void
   /** Runs `task` once a test has not advanced its virtual time for `realMs`. It ends the wait of a stop for jobs. Optional. */
   afterStandstill?(realMs: number, task: () => void): Cancellable
+  /** Advances virtual time until `work` has ended, for the end of an `await using`, where a test cannot do that. Optional. */
+  advanceUntil?(work: Promise<void>): Promise<void>
 }
 
 /** Starts work that does not belong to the caller's request. It runs immediately if the scheduler cannot detach it. */

@@ -427,7 +427,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop()
+    const stop = this.stop()
+    return this.runtime.scheduler.advanceUntil?.(stop) ?? stop
   }
 
   async #stopActor(ref: AnyRef, options: StopOptions | undefined): Promise<void> {

@@ -913,3 +913,15 @@ test('await using stops a system at the end of its block, and waits for the clea
 test('createSystem refuses the option defaults like any unknown one', async (t) => {
   await t.throwsAsync(world({ defaults: '0.5' }), { code: 'UNKNOWN_OPTION', message: /"defaults"/ })
 })
+
+test('await using advances virtual time until the system has stopped', async (t) => {
+  const { system } = await world()
+  {
+    await using opened = system
+    const stuck = opened.spawn(actor('stuck', () => ({ hang: () => new Promise(() => {}), ping: () => {} })))
+    await stuck.ask('ping')
+    stuck.tell('hang')
+  }
+
+  t.true(system.stopped)
+})

@@ -180,12 +180,13 @@ function contentsOf(value: object): Contents {
     else if (ArrayBuffer.isView(one)) views.push(one)
     else for (const part of partsOf(one)) if (isObject(part)) found.add(part)
   }
-  const isSentWhole = (buffer: ArrayBufferLike): boolean =>
-    !types.isArrayBuffer(buffer) || found.has(buffer) || marked.get(value)?.includes(buffer) === true
-  return {
-    refs,
-    views: views.filter(({ buffer, byteLength }) => byteLength < buffer.byteLength && !isSentWhole(buffer)),
-  }
+  const partial = [...Map.groupBy(views, ({ buffer }) => buffer)].flatMap(([buffer, parts]) => {
+    if (!types.isArrayBuffer(buffer) || found.has(buffer) || marked.get(value)?.includes(buffer)) return []
+    // Copies of overlapping views could be far larger than their buffer.
+    const viewedBytes = parts.reduce((sum, { byteLength }) => sum + byteLength, 0)
+    return viewedBytes >= buffer.byteLength && !isMarkedAsUntransferable(buffer) ? [] : parts
+  })
+  return { refs, views: partial }
 }
 
 function withOwnBuffer(view: ArrayBufferView): ArrayBufferView {
@@ -199,6 +200,7 @@ function partsOf(value: object): Iterable<unknown> {
   if (isPlain(value)) return Object.values(value)
   if (ArrayBuffer.isView(value)) return NONE
   if (types.isMap(value)) return [...value.keys(), ...value.values()]
+  if (Error.isError(value)) return [value.cause]
   return types.isSet(value) ? value : Object.values(value)
 }
 
@@ -218,8 +220,15 @@ function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
     for (const part of value) copy.add(replaced(part, replacements))
     return copy
   }
-  const isOpaque = !isPlain(value) && (Error.isError(value) || !Object.values(partsOf(value)).some(isObject))
+  const isOpaque = !isPlain(value) && !Object.values(partsOf(value)).some(isObject)
   if (isOpaque) return value
+  if (Error.isError(value)) {
+    // A clone of an error has only these four fields.
+    const copy = Object.assign(new Error(value.message, { cause: null }), { name: value.name, stack: value.stack })
+    replacements.set(value, copy)
+    copy.cause = replaced(value.cause, replacements)
+    return copy
+  }
   const copy: object = Array.isArray(value) ? value.slice() : { ...value }
   replacements.set(value, copy)
   for (const [key, part] of Object.entries(value)) Reflect.set(copy, key, replaced(part, replacements))

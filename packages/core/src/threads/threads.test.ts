@@ -411,7 +411,14 @@ test.serial('under a test runner, a thread compiles its module with tsx if that 
 })
 
 test.serial('without tsx, a thread strips types, and has __filename and imports without extensions', async (t) => {
-  t.regex(await findingsUnderJest(t, tmpdir(), 'export const Level: { High: number } = { High: 7 }'), /7,FILE$/)
+  t.regex(
+    await findingsUnderJest(
+      t,
+      tmpdir(),
+      '#!/usr/bin/env node\nconst __filename: number = 7\nexport const Level = { High: __filename }',
+    ),
+    /7,FILE$/,
+  )
 })
 
 test.serial('without tsx, the error for an enum or a type imported as a value says to install it', async (t) => {
@@ -423,7 +430,7 @@ test.serial('a view reaches a thread and returns without the rest of its buffer,
   const { system } = await start(t)
   const ref = system.spawn(worker)
   const sizesOf = ({ small, list: [part], map }) => [small, part, map.get(1)].map(({ buffer }) => buffer.byteLength)
-  const floats = new Float64Array([1, 2, 3])
+  const floats = new Float64Array([1, 2, 3, 4, 5]).subarray(0, 3)
   const views = {
     small: Buffer.from('key'),
     list: [floats.subarray(1)],
@@ -434,10 +441,12 @@ test.serial('a view reaches a thread and returns without the rest of its buffer,
   t.deepEqual(sizesOf(echoed), [3, 16, 4])
   t.deepEqual([Buffer.from(echoed.small).toString(), echoed.list[0]], ['key', new Float64Array([2, 3])])
   t.is((await ref.ask('echo', Buffer.from('key'))).buffer.byteLength, 3)
+  const { error } = await ref.ask('echo', { error: new RangeError('no', { cause: { body: Buffer.from('key') } }) })
+  t.like(error, { name: 'RangeError', message: 'no', cause: { body: { buffer: { byteLength: 3 } } } })
   t.is((await ref.ask('smallBuffer')).bytes.buffer.byteLength, 3)
 })
 
-test.serial('a view keeps its buffer if that is shared, moved or sent too', async (t) => {
+test.serial('a view keeps its buffer if that is shared, moved, sent too or covered by views', async (t) => {
   const { system } = await start(t)
   const ref = system.spawn(worker)
   const shared = new Uint8Array(new SharedArrayBuffer(8), 4)
@@ -447,6 +456,8 @@ test.serial('a view keeps its buffer if that is shared, moved or sent too', asyn
   const { buffer } = new Uint8Array(8)
   const both = await ref.ask('echo', { buffer, view: new Uint8Array(buffer, 4) })
   t.is(both.view.buffer, both.buffer)
+  const [first, second] = await ref.ask('echo', [new Uint8Array(buffer, 0, 6), new Uint8Array(buffer, 2)])
+  t.is(first.buffer, second.buffer)
   await ref.ask('note', transfer({ view: new Uint8Array(buffer, 4) }, [buffer]))
   t.true(buffer.detached)
 })

@@ -25,7 +25,7 @@ import { fileURLToPath } from 'node:url'
 registerHooks({
   resolve(specifier, context, next) {
     if (!specifier.startsWith('.')) return next(specifier, context)
-    const completed = ['', '.ts', '.js', '/index.ts', '/index.js'].map((ending) => specifier + ending)
+    const completed = ['', '.ts', '.tsx', '.js', '/index.ts', '/index.js'].map((ending) => specifier + ending)
     for (const candidate of [...completed, specifier.replace(/js$/, 'ts')]) {
       try {
         return next(candidate, context)
@@ -36,8 +36,8 @@ registerHooks({
   load(url, context, next) {
     if (!/^file:.*\.m?ts$/.test(url)) return next(url, context)
     const file = fileURLToPath(url)
-    const code = readFileSync(file, 'utf8')
-    const prefix = /\b__filename\s*=[^=]/.test(code) ? '' : 'const __filename = ' + JSON.stringify(file) + ';'
+    const code = readFileSync(file, 'utf8').replace(/^#!.*/, '')
+    const prefix = /\b(const|let|var)\s+__filename\b/.test(code) ? '' : 'const __filename = ' + JSON.stringify(file) + ';'
     return { format: 'module-typescript', source: prefix + code, shortCircuit: true }
   },
 });`

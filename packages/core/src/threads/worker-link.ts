@@ -39,9 +39,9 @@ const { troupe } = workerData
 await import(troupe.module).catch((error) => {
   // Node names the importer, whose URL is this whole program.
   if (error?.code === 'ERR_MODULE_NOT_FOUND') error.message = error.message.replace(/ imported from data:.*/, '')
-  // Type stripping rejects enums, and keeps the import of a type that lacks the word "type".
-  const mayNeedCompiler = error?.code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX' || /not provide an export/.test(error?.message)
-  if (mayNeedCompiler && troupe.module.endsWith('ts')) error.message += '; Node only strips types, so install tsx, and outside Vitest and Jest run with --import tsx'
+  // Type stripping rejects enums and JSX, and keeps the import of a type that lacks the word "type".
+  const mayNeedCompiler = /TYPESCRIPT_SYNTAX|FILE_EXTENSION/.test(error?.code) || /not provide an export/.test(error?.message)
+  if (mayNeedCompiler && /tsx?$/.test(troupe.module)) error.message += '; Node only strips types, so install tsx, and outside Vitest and Jest run with --import tsx'
   throw error
 })
 if (troupe.serve === undefined)

@@ -136,7 +136,7 @@ export function httpClient(url: string | URL, options: HttpClientOptions = {}): 
         const answer = await endpoint.post(
           pathOf('workflows', nameOf(type), id) + queryOf(options),
           input,
-          options,
+          known(options, QUERY_OPTIONS),
           hasIsNew,
         )
         return (answer as { readonly isNew: boolean }).isNew
@@ -161,7 +161,7 @@ function entityAt(endpoint: Endpoint, path: string): object {
     owner: endpoint,
     path,
     ask: (name: string, payload: unknown, options?: HttpRequestOptions) =>
-      endpoint.post(path + pathOf(name), payload, options),
+      endpoint.post(path + pathOf(name), payload, known(options)),
     follow(name: string, payload: unknown, options?: HttpWaitOptions) {
       const query = payload === undefined ? '' : `?payload=${encodeURIComponent(toJson(payload))}`
       return endpoint.events(path + pathOf(name, 'follow') + query, options)
@@ -181,7 +181,7 @@ function runAt(endpoint: Endpoint, path: string): object {
     output: (after = 0, options?: HttpWaitOptions) => endpoint.events(`${path}/output?after=${after}`, options),
     result: (options?: HttpWaitOptions) => endpoint.result(`${path}/result`, options),
     signal: (name: string, payload: unknown, options?: HttpRequestOptions) =>
-      endpoint.post(path + pathOf('signals', name), payload, options, (answer) => answer === undefined),
+      endpoint.post(path + pathOf('signals', name), payload, known(options), (answer) => answer === undefined),
     cancel: (options?: HttpRequestOptions) =>
       endpoint.post(`${path}/cancel`, undefined, options, (answer) => typeof answer === 'boolean'),
   }
@@ -190,13 +190,13 @@ function runAt(endpoint: Endpoint, path: string): object {
 function queueAt(endpoint: Endpoint, path: string): object {
   return {
     add: (payload: unknown, options?: HttpRequestOptions & HttpJobOptions) =>
-      endpoint.post(path + queryOf(options, true), payload, options, hasIsNew),
+      endpoint.post(path + queryOf(options, true), payload, known(options, QUERY_OPTIONS), hasIsNew),
     addMany(jobs: readonly { readonly id?: string }[], options?: HttpRequestOptions) {
       const keyed = jobs.map(({ id, ...job }) => ({ ...job, key: id }))
       return endpoint.post(
         `${path}/batch${queryOf(options)}`,
         keyed,
-        options,
+        known(options, QUERY_OPTIONS),
         (added) => Array.isArray(added) && added.length === jobs.length,
       )
     },
@@ -218,6 +218,27 @@ function hasStatus(answer: unknown): boolean {
   return typeof (answer as Partial<HttpRunInfo> | undefined)?.status === 'string'
 }
 
+const QUERY_OPTIONS: readonly string[] = [
+  'delayMs',
+  'debounceMs',
+  'deadlineMs',
+  'maxWaitMs',
+  'at',
+  'attempts',
+  'priority',
+  'group',
+  'replace',
+  'backoff',
+]
+
+/** @throws {TypeError} for an option that would have no effect. With `idempotencyKey` in place of `id`, a retry would run twice */
+function known<O extends object>(options: O | undefined, others: readonly string[] = []): O | undefined {
+  const names = ['id', 'timeoutMs', 'signal', ...others]
+  for (const name in options)
+    if (!names.includes(name)) throw new TypeError(`unknown option "${name}"; use ${names.join(', ')}`)
+  return options
+}
+
 /**
  * The server refuses each option that it cannot apply, so one that asks for nothing is left out.
  *
@@ -225,18 +246,7 @@ function hasStatus(answer: unknown): boolean {
  */
 function queryOf(options?: object, isJob?: boolean): string {
   const query = new URLSearchParams()
-  for (const name of [
-    'delayMs',
-    'debounceMs',
-    'deadlineMs',
-    'maxWaitMs',
-    'at',
-    'attempts',
-    'priority',
-    'group',
-    'replace',
-    'backoff',
-  ]) {
+  for (const name of QUERY_OPTIONS) {
     const value = (options as Readonly<Record<string, unknown>> | undefined)?.[name] ?? false
     if (isJob ? value !== false : value) query.set(name, `${value && name === 'at' ? Number(value) : value}`)
   }

@@ -57,6 +57,8 @@ tlsTest('the HTTP client uses HTTP/1.1 although the server offers HTTP/2, and fo
   t.deepEqual(await echo('/troupe'), { word: 'thé' })
   t.deepEqual(versions, ['1.1'])
   t.deepEqual(await echo('/old/troupe'), { word: 'thé' })
+  t.deepEqual(versions, ['1.1', '1.1', '1.1'])
+  t.is((await get(`${url}/old/troupe`)).url, `${url}/troupe`)
 })
 
 tlsTest('a bucket uses HTTP/1.1 although the server offers HTTP/2', async (t) => {

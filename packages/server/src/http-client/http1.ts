@@ -8,6 +8,7 @@ export interface Http1Init {
 }
 
 const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308]
+const MAX_REDIRECTS = 20
 const WITHOUT_BODY: readonly number[] = [204, 205, 304]
 
 /**
@@ -15,12 +16,15 @@ const WITHOUT_BODY: readonly number[] = [204, 205, 304]
  * requests then share one connection: a repeat waits on the silent connection of the first attempt, and parallel downloads share one
  * window of flow control.
  */
-export async function fetchOverHttp1(url: string, init: Http1Init): Promise<Response> {
+export async function fetchOverHttp1(url: string, init: Http1Init, redirects = 0): Promise<Response> {
   if (!/^https:/i.test(url) || !globalThis.navigator?.userAgent?.startsWith('Node.js/')) return fetch(url, init)
   const response = await requestByNode(url, init)
   if (init.redirect === 'manual' || !REDIRECTS.includes(response.status)) return response
-  // `fetch` knows which headers and bodies may follow a redirect.
   await response.body?.cancel()
+  const target = new URL(response.headers.get('location') ?? '', url)
+  const keepsRequest = response.status >= 307 && target.origin === new URL(url).origin
+  if (keepsRequest && redirects < MAX_REDIRECTS) return fetchOverHttp1(target.href, init, redirects + 1)
+  // `fetch` knows which headers and bodies may follow any other redirect.
   return fetch(url, init)
 }
 
@@ -43,7 +47,11 @@ function requestByNode(url: string, { method, headers, body, signal }: Http1Init
       if (!hasBody) answer.resume()
       const fields = Object.entries(answer.headers).map(([name, value]): [string, string] => [name, String(value)])
       try {
-        resolve(new Response(hasBody ? (Readable.toWeb(answer) as ReadableStream) : null, { status, headers: fields }))
+        const response = new Response(hasBody ? (Readable.toWeb(answer) as ReadableStream) : null, {
+          status,
+          headers: fields,
+        })
+        resolve(Object.defineProperty(response, 'url', { value: url }))
       } catch (invalidStatus) {
         sent.destroy(invalidStatus as Error)
       }

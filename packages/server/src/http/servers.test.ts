@@ -273,6 +273,20 @@ test('requests and followers of httpClient outlast the error pages of a proxy', 
   t.is((await counts.next()).value, 1)
 })
 
+test('httpClient refuses an unknown option before it sends anything', async (t) => {
+  const client = httpClient('http://127.0.0.1/troupe', { fetch: () => t.fail('sent') })
+  const options = { idempotencyKey: 'a' }
+  const calls = [
+    () => client.entities('cart').get('a').ask('add', 1, options),
+    () => client.workflows('order').start('a', 1, options),
+    () => client.workflows('order').get('a').signal('go', 1, options),
+    () => client.queue('mails').add(1, options),
+    () => client.queue('mails').addMany([], options),
+  ]
+  for (const call of calls)
+    await t.throwsAsync(Promise.try(call), { message: /^unknown option "idempotencyKey"; use id/ })
+})
+
 test('httpClient refuses an address that can never work, and shows no password', (t) => {
   const withPassword = ['http://ada:hunter2@localhost/troupe', 'ftp://ada:hunter2@localhost', 'http://ada:hunter2@']
   for (const url of ['troupe', 'http://', 'http:///troupe', 'ws://localhost', 'http://localhost?a', ...withPassword]) {

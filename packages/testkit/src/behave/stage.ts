@@ -146,13 +146,7 @@ export class Stage<P> implements Alone<P>, Recorder {
   }
 
   async stop(): Promise<Behaviour> {
-    let stopped = false
-    const stop = this.system.stop().then(() => {
-      stopped = true
-    })
-    await this.runtime.settle()
-    while (!stopped) await this.runtime.advance(100)
-    await stop
+    await this.system[Symbol.asyncDispose]()
     return this.#taken()
   }
 
