@@ -19,9 +19,10 @@ const WITHOUT_BODY: readonly number[] = [204, 205, 304]
 export async function fetchOverHttp1(url: string, init: Http1Init, redirects = 0): Promise<Response> {
   if (!/^https:/i.test(url) || !globalThis.navigator?.userAgent?.startsWith('Node.js/')) return fetch(url, init)
   const response = await requestByNode(url, init)
-  if (init.redirect === 'manual' || !REDIRECTS.includes(response.status)) return response
+  const location = response.headers.get('location')
+  if (init.redirect === 'manual' || location === null || !REDIRECTS.includes(response.status)) return response
   await response.body?.cancel()
-  const target = new URL(response.headers.get('location') ?? '', url)
+  const target = new URL(location, url)
   const keepsRequest = response.status >= 307 && target.origin === new URL(url).origin
   if (keepsRequest && redirects < MAX_REDIRECTS) return fetchOverHttp1(target.href, init, redirects + 1)
   // `fetch` knows which headers and bodies may follow any other redirect.

@@ -511,13 +511,13 @@ test('a second tab gets a response on the route that it follows', async (t) => {
   t.false(proofs[1].closed)
 })
 
-test('httpClient has at most 7.5 kB of gzip, and bundles nothing but itself', async (t) => {
+test('httpClient has at most 7.6 kB of gzip, and bundles nothing but itself', async (t) => {
   const { outputFiles, metafile } = await build({
     entryPoints: [fileURLToPath(new URL('../http-client/client.ts', import.meta.url))],
     ...{ bundle: true, minify: true, format: 'esm', platform: 'neutral', write: false, metafile: true },
   })
   const bytes = gzipSync(outputFiles[0].contents, { level: 9 }).length
-  t.true(bytes <= 7_500, `${bytes} bytes`)
+  t.true(bytes <= 7_600, `${bytes} bytes`)
   t.true(Object.keys(metafile.inputs).every((path) => path.includes('/http-client/')))
 })
 
