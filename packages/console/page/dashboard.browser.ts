@@ -114,7 +114,8 @@ test.serial('the workflows page leads from a status to the timeline of a run, wh
   const checkout = workflow(protocol<{ run: () => void; decide: () => void }>('checkout'), async (ctx) => {
     await ctx.step('reserve', () => '<b>tea</b>', { undo: () => {} })
     await ctx.waitFor('decide')
-    const charge = ({ attempt }: { attempt: number }) => Promise.reject(new (attempt === 1 ? Error : FinalError)('declined'))
+    const charge = ({ attempt }: { attempt: number }) =>
+      Promise.reject(new (attempt === 1 ? Error : FinalError)('declined'))
     await ctx.step('charge', charge, { attempts: 2, backoff: { minMs: 500 } })
   })
   const checkouts = workflows(system, checkout)

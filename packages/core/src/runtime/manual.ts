@@ -97,7 +97,8 @@ class Agenda {
       await runOutside(due.task)
       await drainPromises()
     }
-    this.nowMs = until
+    // Another call may have advanced further meanwhile.
+    this.nowMs = Math.max(this.nowMs, until)
   }
 
   async advanceUntil(work: Promise<void>): Promise<void> {

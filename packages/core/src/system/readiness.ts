@@ -37,6 +37,7 @@ const CHECK_MS = 800
 
 /**
  * Runs the checks of `/readyz`: those of the node, of its stores and groups, and the given ones. The node is ready if all pass.
+ * In a simulation, pass the promise to `world.during`.
  *
  * ```ts
  * const isReady = (await readinessOf(system)).every((check) => check.isReady)

@@ -311,9 +311,9 @@ test('await using stops a worker after its running job', async (t) => {
   const ended = []
   const work = async () => {
     await using _ = jobs.work((payload) => sleep(1_000).then(() => ended.push(payload)), { concurrency: 1 })
-    await sleep(500)
+    await done(sleep(500))
   }
-  await done(work())
+  await work()
   t.deepEqual(ended, ['mail'])
   await runtime.advance(5_000)
   t.deepEqual(ended, ['mail'])

@@ -194,7 +194,8 @@ export class Worker {
 
   /** Calls `stop`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop()
+    const stop = this.stop()
+    return internalsOf(this.#queue.system).runtime.scheduler.advanceUntil?.(stop) ?? stop
   }
 
   /** Shuts down, and leaves the rest of its time to the workers that return for the last steps. */
