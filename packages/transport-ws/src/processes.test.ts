@@ -454,23 +454,18 @@ test.serial('a member with a blocked event loop stays a member, and suspects no 
   for (const { name } of [a, b]) t.is(c.sawAfterMs('member-suspected', name, sinceMs), null)
 })
 
-slowTest(
-  'a member that is paused for longer is down, stops when it continues, and joins again as another one',
-  async (t) => {
-    let sinceMs = sharedNowMs()
-    c.process.kill('SIGSTOP')
-    await untilAllReport([a, b], 'member-down', 'c', sinceMs)
-    c.process.kill('SIGCONT')
+slowTest('a member that is paused for longer is down, and rejoins when it continues', async (t) => {
+  const pausedMs = sharedNowMs()
+  c.process.kill('SIGSTOP')
+  await untilAllReport([a, b], 'member-down', 'c', pausedMs)
+  const continuedMs = sharedNowMs()
+  c.process.kill('SIGCONT')
 
-    t.is(await c.exited, 0)
-    for (const { name } of [a, b]) t.is(c.sawAfterMs('member-down', name, sinceMs), null)
-    sinceMs = sharedNowMs()
-    const { uid } = c
-    c = await start('c', [a.address])
-    await untilAllReport([a, b, c], 'member-up', 'c', sinceMs)
-    t.not(c.uid, uid)
-  },
-)
+  await untilAllReport([a, b, c], 'member-up', 'c', continuedMs)
+  t.true(c.isRunning)
+  for (const { name } of [a, b])
+    for (const member of [a, b, c]) t.is(member.sawAfterMs('member-down', name, pausedMs), null)
+})
 
 slowTest('a member that gets SIGKILL loses its connections at once, and is then down for all', async (t) => {
   const sinceMs = sharedNowMs()

@@ -136,8 +136,9 @@ export function httpClient(url: string | URL, options: HttpClientOptions = {}): 
         const answer = await endpoint.post(
           pathOf('workflows', nameOf(type), id) + queryOf(options),
           input,
-          known(options, QUERY_OPTIONS),
+          options,
           hasIsNew,
+          QUERY_OPTIONS,
         )
         return (answer as { readonly isNew: boolean }).isNew
       },
@@ -161,7 +162,7 @@ function entityAt(endpoint: Endpoint, path: string): object {
     owner: endpoint,
     path,
     ask: (name: string, payload: unknown, options?: HttpRequestOptions) =>
-      endpoint.post(path + pathOf(name), payload, known(options)),
+      endpoint.post(path + pathOf(name), payload, options),
     follow(name: string, payload: unknown, options?: HttpWaitOptions) {
       const query = payload === undefined ? '' : `?payload=${encodeURIComponent(toJson(payload))}`
       return endpoint.events(path + pathOf(name, 'follow') + query, options)
@@ -181,7 +182,7 @@ function runAt(endpoint: Endpoint, path: string): object {
     output: (after = 0, options?: HttpWaitOptions) => endpoint.events(`${path}/output?after=${after}`, options),
     result: (options?: HttpWaitOptions) => endpoint.result(`${path}/result`, options),
     signal: (name: string, payload: unknown, options?: HttpRequestOptions) =>
-      endpoint.post(path + pathOf('signals', name), payload, known(options), (answer) => answer === undefined),
+      endpoint.post(path + pathOf('signals', name), payload, options, (answer) => answer === undefined),
     cancel: (options?: HttpRequestOptions) =>
       endpoint.post(`${path}/cancel`, undefined, options, (answer) => typeof answer === 'boolean'),
   }
@@ -190,14 +191,15 @@ function runAt(endpoint: Endpoint, path: string): object {
 function queueAt(endpoint: Endpoint, path: string): object {
   return {
     add: (payload: unknown, options?: HttpRequestOptions & HttpJobOptions) =>
-      endpoint.post(path + queryOf(options, true), payload, known(options, QUERY_OPTIONS), hasIsNew),
+      endpoint.post(path + queryOf(options, true), payload, options, hasIsNew, QUERY_OPTIONS),
     addMany(jobs: readonly { readonly id?: string }[], options?: HttpRequestOptions) {
       const keyed = jobs.map(({ id, ...job }) => ({ ...job, key: id }))
       return endpoint.post(
         `${path}/batch${queryOf(options)}`,
         keyed,
-        known(options, QUERY_OPTIONS),
+        options,
         (added) => Array.isArray(added) && added.length === jobs.length,
+        QUERY_OPTIONS,
       )
     },
     async result(job: HttpJob, options?: HttpWaitOptions) {
@@ -230,14 +232,6 @@ const QUERY_OPTIONS: readonly string[] = [
   'replace',
   'backoff',
 ]
-
-/** @throws {TypeError} for an option that would have no effect. With `idempotencyKey` in place of `id`, a retry would run twice */
-function known<O extends object>(options: O | undefined, others: readonly string[] = []): O | undefined {
-  const names = ['id', 'timeoutMs', 'signal', ...others]
-  for (const name in options)
-    if (!names.includes(name)) throw new TypeError(`unknown option "${name}"; use ${names.join(', ')}`)
-  return options
-}
 
 /**
  * The server refuses each option that it cannot apply, so one that asks for nothing is left out.

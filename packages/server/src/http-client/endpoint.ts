@@ -78,12 +78,18 @@ export class Endpoint {
     return this.#request({ path, headers: {}, isExpected: isJson, isAnswer }, options, Infinity)
   }
 
+  /** @param inQuery the further options, which the caller has put into `path` */
   async post(
     path: string,
     payload: unknown,
     options: HttpRequestOptions = {},
     isAnswer?: AnswerCheck,
+    inQuery: readonly string[] = [],
   ): Promise<unknown> {
+    // With `idempotencyKey` in place of `id`, a retry would run twice.
+    const known = ['id', 'timeoutMs', 'signal', ...inQuery]
+    for (const name in options)
+      if (!known.includes(name)) throw new TypeError(`unknown option "${name}"; use ${known.join(', ')}`)
     const { id = AUTOMATIC_PREFIX + randomId() } = options
     if (!/^[ -~]{1,128}$/.test(id)) throw new TypeError('"id" must be 1 to 128 characters of ASCII')
     const body = payload === undefined ? null : toJson(payload)

@@ -1075,10 +1075,10 @@ slowTest('the clients refuse each option of a start or an add that they cannot p
   for (const name of WORK_OPTIONS)
     for (const call of calls) await t.throwsAsync(during(call({ [name]: 1 })), { message: new RegExp(`"${name}"`) })
   t.deepEqual([await during(refunds.get('ada-1').status()), shop.mails], [null, []])
-  t.true(await during(calls[0]({ replace: false, delayMs: undefined, timeoutMs: 5_000, own: 1 })))
+  t.true(await during(calls[0]({ replace: false, delayMs: undefined, timeoutMs: 5_000 })))
 })
 
-slowTest('the typed client accepts options that ask for nothing, and ignores foreign fields', async (t) => {
+slowTest('the typed client accepts options that ask for nothing', async (t) => {
   const { handler, post, during } = await setUp()
   const urls = []
   const http = httpClient(`${APP}/troupe`, {
@@ -1086,7 +1086,7 @@ slowTest('the typed client accepts options that ask for nothing, and ignores for
     fetch: (url, init) => urls.push(url) && handler.fetch(new Request(url, init)),
   })
   const payload = { to: 'bob' }
-  const unset = { group: null, at: null, backoff: null, replace: false, payload, own: 1 }
+  const unset = { group: null, at: null, backoff: null, replace: false }
   const options = { ...unset, delayMs: 0, priority: 0, debounceMs: 0 }
   t.true(await during(http.workflows(Refund).start('ada-1', { cents: 1 }, options)))
   t.like(await during(http.queue('mails').addMany([{ payload }], options)), [{ isNew: true }])

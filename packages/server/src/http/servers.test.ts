@@ -283,8 +283,7 @@ test('httpClient refuses an unknown option before it sends anything', async (t) 
     () => client.queue('mails').add(1, options),
     () => client.queue('mails').addMany([], options),
   ]
-  for (const call of calls)
-    await t.throwsAsync(Promise.try(call), { message: /^unknown option "idempotencyKey"; use id/ })
+  for (const call of calls) await t.throwsAsync(call, { message: /^unknown option "idempotencyKey"; use id/ })
 })
 
 test('httpClient refuses an address that can never work, and shows no password', (t) => {
