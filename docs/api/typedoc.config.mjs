@@ -18,6 +18,8 @@ export default {
   entryPoints: entries.map(fileOf),
   sortEntryPoints: false,
   tsconfig: fileURLToPath(new URL('tsconfig.json', import.meta.url)),
+  // Its TypeScript does not know all of Node 26. `npm run typecheck` checks the sources.
+  skipErrorChecking: true,
   out: 'dist',
   readme: 'none',
   // TypeDoc links the sources at the remote `origin`, and warns if there is none.
