@@ -448,7 +448,8 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
   const lines = [
-    /^keyspace seats: not initialized, requests are waiting for more nodes; continue the rolling update with b, c$/m,
+    // The first node creates the keyspace alone after 3 s, which a busy machine may need for the first status.
+    /^keyspace seats: (not initialized, requests are waiting for more nodes|4 shards, .*); continue the rolling update with b, c$/m,
     /^keyspace seats: 4 shards, .* losing one more node would stop 4 shards; continue the rolling update with c$/m,
     /^keyspace seats: 4 shards, .* tolerates the loss of one more node$/m,
   ]

@@ -101,9 +101,11 @@ test('remove says that a group has given up a node that the store refuses for la
   const [, , ...lost] = systems
   for (const one of lost) for (const other of systems) if (one !== other) network.cut(one.address, other.address)
   while (!/cannot reach b .*, c /.test((await troupe('status')).out)) await sleep(200)
-  const { status, err } = await troupe('remove', 'b', '--force')
-
   // The minority rejoins at about this time, so a may be out of reach for a moment too.
+  let removal = await troupe('remove', 'b', '--force')
+  while (/keeps its replica on b.*cannot reach a /.test(removal.err)) removal = await troupe('remove', 'b', '--force')
+  const { status, err } = removal
+
   t.regex(err, /Replica group sum has given up b.*cannot reach (a \S+, )?c /)
   t.regex(err, /have no quorum/)
   t.is(status, 1)
