@@ -392,7 +392,7 @@ test.serial('a failure is shown with its stack, its message and the key of its e
   const { url } = await serveConsole(system)
   const cart = entity(protocol<{ pay: () => void }>('carts'), () => ({
     pay: function chargeCard() {
-      throw new FinalError('declined')
+      throw new Error('declined')
     },
   }))
   const carts = entities(system, cart, { shards: 1 })

@@ -102,7 +102,10 @@ import type { HttpHandler } from 'troupe/server'
 declare const handler: HttpHandler
 const fetchLogged = (...all: Parameters<HttpHandler['fetch']>) => handler.fetch(...all)
 const nodeLogged = (...all: Parameters<HttpHandler['node']>) => handler.node(...all)
-const guarded: HttpHandler['fetch'] = (request) => handler.fetch(request.headers.has('a') ? request : new Request(request))
+const guarded: HttpHandler['fetch'] = (given) => {
+  const request = 'raw' in given ? given.raw : given
+  return handler.fetch(request.headers.has('a') ? request : new Request(request))
+}
 const unwrapped: HttpHandler['fetch'] = (request) => handler.fetch(request instanceof Request ? request : request.raw)
 
 const app = new Hono<{ Variables: { user: string } }>()
