@@ -15,14 +15,18 @@ const LAST = 'the last write'.padEnd(2_000, '.')
 async function group(names) {
   const world = new World({ seed: 1 })
   const refs = {}
+  const restarts = {}
   const log = []
   for (const id of names)
     world.add(id, async (node) => {
       const sink = (level, _path, text, error) => /warn|error/.test(level) && log.push(`${id}: ${text} ${error?.code}`)
       const system = await node.createSystem({ seeds: node.others, log: sink })
-      refs[id] = system.spawn(
-        raft(List, listMachine, { id, members: [...names], storage: diskRaftStorage(node.disk, 'list') }),
-      )
+      const member = raft(List, listMachine, { id, members: [...names], storage: diskRaftStorage(node.disk, 'list') })
+      refs[id] = system.spawn(member)
+      restarts[id] = async () => {
+        await system.stop(refs[id])
+        refs[id] = system.spawn(member)
+      }
     })
   await world.start()
   const ask = (id, name, payload) => world.during(refs[id].ask(name, payload, { timeoutMs: 5_000 }))
@@ -41,7 +45,7 @@ async function group(names) {
     world.setFiles(id, files)
   }
   await ask('a', 'write', 'first')
-  return { world, log, ask, boot, crash, damage }
+  return { world, log, ask, boot, crash, damage, restart: (id) => world.during(restarts[id]()) }
 }
 
 const DAMAGE = {
@@ -112,6 +116,21 @@ for (const how of ['flipped', 'zeroed', 'truncated']) {
     },
   )
 }
+
+test('the wait of a torn log for an absent voter goes on when the member restarts in its process', async (t) => {
+  const { world, ask, boot, crash, damage, restart } = await group('abc')
+  crash('c')
+  await world.advance(5_000)
+  await ask('a', 'write', LAST)
+  crash('ab')
+  damage('b', DAMAGE.truncated)
+  await boot('bc')
+  await world.advance(20_000)
+  await restart('b')
+  await t.throwsAsync(ask('c', 'read', null))
+  await world.advance(10_000)
+  t.deepEqual(await ask('c', 'read', null), ['first'])
+})
 
 const VOTERS = ['a', 'b', 'c']
 

@@ -6,6 +6,7 @@ import type { StateMachine } from '../../replication/state-machine.ts'
 import type { AcknowledgementRule } from './acknowledgements.ts'
 import { replayArchive } from './archived-entries.ts'
 import { reopen } from './checkpoints.ts'
+import { TornWait } from './core/doubt.ts'
 import { type Links, RaftCore, type RaftCoreOptions } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
 import { beginning } from './core/ready.ts'
@@ -230,6 +231,7 @@ export function raftMember(
     mayBeOldCopy: host.mayBeOldCopy,
   }
   const clients = new Map<string, Ref<LeaderListener>>()
+  const tornWait = new TornWait()
   const token: Protocol<Inner> = { id: group.id }
   const member = actor(
     token,
@@ -240,7 +242,7 @@ export function raftMember(
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
         const rules = arbiter === null ? {} : ({ checkQuorum: false, restAfterMs: Infinity, arbiter: kind } as const)
         const core = new RaftCore(
-          { ...LIMITS, ...settings, random, links, ...ofHost, ...rules },
+          { ...LIMITS, ...settings, random, links, tornWait, ...ofHost, ...rules },
           stored,
           ctx.clock.now(),
         )

@@ -8,6 +8,12 @@ export interface Doubt {
   readonly looksTorn: boolean
 }
 
+/** The wait of a member in doubt for absent voters. It outlasts the member's restarts, which could otherwise prolong it without end. */
+export class TornWait {
+  /** When the member first met another one in an election, while in doubt. */
+  sinceMs = Infinity
+}
+
 /**
  * How long an end that looks torn waits for absent voters. Only they could show that it was acknowledged. Without a limit, a power cut
  * that also destroys one machine would stop the group, although no file is corrupt.
@@ -28,10 +34,12 @@ export class Vouching {
   /** When it first met another member in an election. */
   #sinceMs = Infinity
   readonly #mayBeOldCopy: (() => boolean) | undefined
+  readonly #tornWait: TornWait
 
-  constructor(doubt: Doubt | undefined, mayBeOldCopy?: () => boolean) {
+  constructor(doubt: Doubt | undefined, mayBeOldCopy?: () => boolean, tornWait: TornWait = new TornWait()) {
     this.#doubt = doubt
     this.#mayBeOldCopy = mayBeOldCopy
+    this.#tornWait = tornWait
   }
 
   get doubt(): Doubt | undefined {
@@ -41,10 +49,12 @@ export class Vouching {
   /** The log has every entry that a commit may rest on. */
   settle(): void {
     this.#doubt = undefined
+    this.#tornWait.sinceMs = Infinity
   }
 
   metVoter(nowMs: number): void {
     this.#sinceMs = Math.min(this.#sinceMs, nowMs)
+    if (this.#doubt !== undefined) this.#tornWait.sinceMs = Math.min(this.#tornWait.sinceMs, nowMs)
   }
 
   /** The vote for a candidate whose log ends at `last`, and covers the intact part of this member's log. */
@@ -53,7 +63,7 @@ export class Vouching {
       return { isGranted: false, doubtedTerm: ANY_TERM }
     const doubt = this.#doubt
     if (doubt === undefined || last.term > doubt.term) return { isGranted: true }
-    if (doubt.looksTorn && nowMs - this.#sinceMs >= TORN_WAIT_MS) return { isGranted: true }
+    if (doubt.looksTorn && nowMs - this.#tornWait.sinceMs >= TORN_WAIT_MS) return { isGranted: true }
     return { isGranted: false, doubtedTerm: doubt.term }
   }
 }

@@ -24,7 +24,11 @@ export class Voter {
 
   constructor(core: RaftCore, options: RaftCoreOptions, { term, vote, doubt }: HardState, nowMs: number) {
     // The leader of a lossy group may lack committed entries anyway.
-    this.vouching = new Vouching(options.arbiter === 'lossy' ? undefined : doubt, options.mayBeOldCopy)
+    this.vouching = new Vouching(
+      options.arbiter === 'lossy' ? undefined : doubt,
+      options.mayBeOldCopy,
+      options.tornWait,
+    )
     this.#core = core
     this.#options = options
     this.#term = term

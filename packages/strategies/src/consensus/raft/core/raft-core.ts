@@ -1,4 +1,5 @@
 import { type Configuration, type ConfigurationChange, changedBy } from './configuration.ts'
+import type { TornWait } from './doubt.ts'
 import { Voter } from './election.ts'
 import { Leadership, type Proposal } from './leadership.ts'
 import type { AppendRequest, InstallRequest, RaftMessage, SnapshotId } from './message.ts'
@@ -69,6 +70,8 @@ export interface RaftCoreOptions {
   readonly mayLeadAlone?: (last: EntryId) => boolean
   /** While this holds, its vote briefly counts only if all voters agree, because one of them may have later entries. Default: never. */
   readonly mayBeOldCopy?: () => boolean
+  /** The same object at each start of the member in one process. Default: a new one. */
+  readonly tornWait?: TornWait
   /** The links to the other members. Default: all are fast. */
   readonly links?: Links
 }
