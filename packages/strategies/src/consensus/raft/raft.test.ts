@@ -748,6 +748,8 @@ class Views {
   view: GroupView | null = null
   /** Members that cannot reach it. */
   readonly cutOff = new Set<string>()
+  /** Delays the answer to a change. */
+  sync: (() => Promise<void>) | null = null
 
   /** The store as a member sees it. */
   for(id: string): ViewStore {
@@ -762,7 +764,9 @@ class Views {
       replace: async (view) => {
         check()
         if (view.version === (this.view?.version ?? 0) + 1) this.view = view
-        return this.view!
+        const valid = this.view!
+        if (this.sync !== null) await this.sync()
+        return valid
       },
     }
   }
@@ -814,6 +818,24 @@ test('a group of two with an arbiter goes on when either member is lost, and tak
     await world.until('not a voter again', () => views.view!.voters.length === 2)
   }
   t.deepEqual(await world.during(client.ask('read', null, ASK)), [0, 1, 2, 3])
+})
+
+test('an idle leader hands over to its heir, also if the arbiter is slow and has failed at first', async (t) => {
+  for (const offsetMs of [0, 10, 20, 30, 40]) {
+    const { world, views } = await arbitrated(['a', 'b'], 'all')
+    await world.advance(1_000 + offsetMs)
+    const { leader, voters } = views.view!
+    const heir = voters.find((id) => id !== leader)!
+    const { system } = world.nodes.get(leader!)!
+    const member = system.findAll(List).find(({ id }) => id.startsWith(system.uid))!
+    views.cutOff.add(heir)
+    await world.during(member.ask('settle', [heir]))
+    await world.advance(1_000)
+    views.cutOff.clear()
+    views.sync = () => world.sleep(40)
+    await world.advance(2_000)
+    t.deepEqual(views.view!.voters, [heir], `${offsetMs} ms after a second`)
+  }
 })
 
 slowTest('settle replaces the members of a group with an arbiter, its leader too', async (t) => {

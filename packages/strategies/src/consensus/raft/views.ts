@@ -408,7 +408,9 @@ export class Views {
     const [heir] = voters
       .filter((one) => wanted.includes(one) && this.#isFit(one))
       .sort((a, b) => matchOf(b) - matchOf(a))
-    if (heir !== undefined) this.#core.transfer(heir, this.#ctx.clock.now())
+    if (heir === undefined || leadership!.isTransferring) return
+    // Without a turn, the request would leave with the next heartbeat, which makes the heir follow again.
+    if (this.#core.transfer(heir, this.#ctx.clock.now())) this.#wake()
   }
 
   // Quorums

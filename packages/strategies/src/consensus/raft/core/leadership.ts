@@ -412,6 +412,8 @@ export class Leadership {
     if (to === this.#transferee) return true
     this.#transferee = to
     this.#checkedMs = nowMs
+    // An heir has until the next heartbeat to get its term from an arbiter.
+    if (this.#options.arbiter !== undefined) this.#beatMs = nowMs
     const progress = this.progress.get(to)!
     if (progress.match === log.lastIndex) this.#startSuccessor(to)
     else this.#send(to, progress, true)
