@@ -117,7 +117,7 @@ for (const how of ['flipped', 'zeroed', 'truncated']) {
   )
 }
 
-test('the wait of a torn log for an absent voter goes on when the member restarts in its process', async (t) => {
+test('the wait of a torn log for an absent voter continues across a restart of the member actor', async (t) => {
   const { world, ask, boot, crash, damage, restart } = await group('abc')
   crash('c')
   await world.advance(5_000)
