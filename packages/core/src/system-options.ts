@@ -170,12 +170,14 @@ export interface CreateSystemOptions {
   /**
    * Stops the system at SIGTERM and SIGINT, or at the given signals, and then ends the process. The status is 0 if all ended in
    * order, and 1 if an actor was killed or a task failed. Another signal after half a second ends the process immediately with status 1. With several
-   * such systems the process ends after all have stopped. Default false.
+   * such systems the process ends after all have stopped.
+   *
+   * By default, a SIGTERM that nobody else handles stops the system, and then ends the process by that signal. False turns that off.
    */
   readonly stopOnSignals?: boolean | readonly string[]
   /**
    * Stops this node and ends the process when the node is marked as down in its cluster. The status is 1, so that a process
-   * manager starts it again. Other systems of the process with `stopOnSignals` stop first. Used with `membership`. Default false:
+   * manager starts it again. Other systems of the process stop first. Used with `membership`. Default false:
    * the node then rejoins as a new member.
    */
   readonly exitWhenDown?: boolean
@@ -196,7 +198,8 @@ export type Settings = Required<
     readonly discovery: Discovery | null
     readonly secrets: readonly Uint8Array[]
     readonly clientSecrets: readonly Uint8Array[]
-    readonly stopOnSignals: readonly string[]
+    /** Null for the default. */
+    readonly stopOnSignals: readonly string[] | null
     readonly membership: MembershipSettings | null
   }
 
@@ -274,8 +277,8 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   checkOptions('createSystem', options, KNOWN)
   requireOptions('createSystem', { name: options?.name }, REQUIRED)
   const runtime = options.runtime ?? realRuntime()
-  const { stopOnSignals = false, exitWhenDown = false, membership = false } = options
-  if (stopOnSignals !== false && runtime.signals === undefined) {
+  const { stopOnSignals = null, exitWhenDown = false, membership = false } = options
+  if (stopOnSignals && runtime.signals === undefined) {
     const where = 'omitted in a browser, which has no signals'
     throw new InvalidOptionError('createSystem', 'stopOnSignals', where, stopOnSignals)
   }

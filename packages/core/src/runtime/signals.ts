@@ -1,7 +1,5 @@
 import type { Clock } from './runtime.ts'
-
-/** One Ctrl-C arrives twice within this time under a parent that passes signals on, such as `npm start` or `node --watch`. */
-const ECHO_MS = 500
+import { ECHO_MS, type TerminableProcess, Termination } from './termination.ts'
 
 /** Signals by which the operating system asks the process to end. */
 export interface Signals {
@@ -19,13 +17,19 @@ export interface Signals {
    * users may be older.
    */
   exit?(end: () => Promise<number>): void
+  /**
+   * Runs `stop` at a SIGTERM that nobody else handles, and then lets that signal end the process. It also runs before `onSignal` or
+   * `exit` ends the process. Optional, like `exit`.
+   *
+   * @param stop must not reject
+   * @returns removes `stop`
+   */
+  beforeTermination?(stop: () => Promise<unknown>): () => void
 }
 
 /** The part of Node's `process` that is used. */
-export interface SignalledProcess {
+export interface SignalledProcess extends TerminableProcess {
   on(name: string, listener: () => void): unknown
-  off(name: string, listener: () => void): unknown
-  exit(status: number): void
 }
 
 /** The signals of one process, shared by all its systems: none may end the process before the others have stopped. */
@@ -36,6 +40,7 @@ export class ProcessSignals implements Signals {
   readonly #waiting = new Map<string, Set<(name: string) => Promise<number>>>()
   /** One listener per signal: with several, each would take the first signal for another one. */
   readonly #listeners = new Map<string, () => void>()
+  readonly #termination: Termination
   #ending = false
   /** The time of the first signal. */
   #signalledMs: number | null = null
@@ -43,6 +48,11 @@ export class ProcessSignals implements Signals {
   constructor(process: SignalledProcess, clock: Pick<Clock, 'now'>) {
     this.#process = process
     this.#clock = clock
+    this.#termination = new Termination(process, clock)
+  }
+
+  beforeTermination(stop: () => Promise<unknown>): () => void {
+    return this.#termination.add(stop)
   }
 
   onSignal(names: readonly string[], end: (name: string) => Promise<number>): () => void {
@@ -87,7 +97,10 @@ export class ProcessSignals implements Signals {
 
   #end(ends: readonly Promise<number>[]): void {
     this.#ending = true
-    void Promise.all(ends).then((statuses) => this.#process.exit(Math.max(0, ...statuses)))
+    void Promise.all(ends).then(async (statuses) => {
+      await this.#termination.stopAll()
+      this.#process.exit(Math.max(0, ...statuses))
+    })
   }
 }
 

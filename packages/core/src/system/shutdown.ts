@@ -17,6 +17,8 @@ export class Shutdown {
   #stopping: Promise<boolean> | null = null
   /** Null unless signals stop the system. */
   #ignoreSignals: (() => void) | null = null
+  /** Null unless only an unhandled SIGTERM stops the system. */
+  #ignoreTermination: (() => void) | null = null
 
   /** @param stop resolves with whether all ended in order */
   constructor(system: Stoppable, stop: () => Promise<boolean>) {
@@ -34,14 +36,23 @@ export class Shutdown {
     return this.#stopping
   }
 
-  /** Stops the system and ends the process at one of these signals. Called once, when the node is up. */
-  onSignals(names: readonly string[]): void {
+  /**
+   * Stops the system and ends the process at one of these signals. Called once, when the node is up.
+   *
+   * @param names null for the default: a SIGTERM that nobody else handles
+   */
+  onSignals(names: readonly string[] | null): void {
     const { signals } = this.#system.runtime
-    if (signals === undefined || names.length === 0) return
-    this.#ignoreSignals = signals.onSignal(names, async (name) => {
-      this.#system.log.info(`stops: ${name}`)
-      return (await this.begin()) ? 0 : 1
-    })
+    if (signals === undefined) return
+    if (names === null)
+      this.#ignoreTermination = signals.beforeTermination?.(() => this.#stopFor('the process ends')) ?? null
+    else if (names.length > 0)
+      this.#ignoreSignals = signals.onSignal(names, async (name) => ((await this.#stopFor(name)) ? 0 : 1))
+  }
+
+  #stopFor(cause: string): Promise<boolean> {
+    this.#system.log.info(`stops: ${cause}`)
+    return this.begin()
   }
 
   /** Stops the system for an operator. With `stopOnSignals` the process ends as well, as after a signal. */
@@ -65,6 +76,7 @@ export class Shutdown {
     await undefined
     const isOrderly = await this.#stop()
     this.#ignoreSignals?.()
+    this.#ignoreTermination?.()
     return isOrderly
   }
 }

@@ -1,4 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process'
+import { EventEmitter } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -7,7 +8,7 @@ import { actor } from '../actor/actor.ts'
 import { createSystem } from '../create-system.ts'
 import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
 import { manualRuntime } from '../runtime/manual.ts'
-import { ProcessSignals, type SignalledProcess } from '../runtime/signals.ts'
+import { ProcessSignals } from '../runtime/signals.ts'
 import type { CreateSystemOptions } from '../system-options.ts'
 import type { SystemEvent } from './events.ts'
 import { localOf } from './internals.ts'
@@ -184,25 +185,22 @@ test('a removed task does not run, and onStop rejects a phase that is over or un
 
 // Signals
 
-class FakeProcess implements SignalledProcess {
-  readonly listeners: (readonly [name: string, listener: () => void])[] = []
+class FakeProcess extends EventEmitter {
+  pid = 7
   readonly statuses: number[] = []
-
-  on(name: string, listener: () => void): void {
-    this.listeners.push([name, listener])
-  }
-
-  off(name: string, listener: () => void): void {
-    const at = this.listeners.findIndex((other) => other[0] === name && other[1] === listener)
-    if (at !== -1) this.listeners.splice(at, 1)
-  }
+  /** The signals that it has sent itself. */
+  readonly raised: string[] = []
 
   exit(status: number): void {
     this.statuses.push(status)
   }
 
+  kill(_pid: number, name: string): void {
+    this.raised.push(name)
+  }
+
   signal(name: string): void {
-    for (const [other, listener] of [...this.listeners]) if (other === name) listener()
+    this.emit(name)
   }
 }
 
@@ -301,13 +299,13 @@ test('createSystem rejects exitWhenDown without membership', async (t) => {
 
 test('a stopped system removes its signal listeners', async (t) => {
   const { process, runtime, system } = await signalled()
-  t.is(process.listeners.length, 2)
+  t.deepEqual(process.eventNames(), ['SIGTERM', 'SIGINT'])
 
   const stopped = system.stop()
   await runtime.settle()
   await stopped
 
-  t.deepEqual(process.listeners, [])
+  t.deepEqual(process.eventNames(), [])
 })
 
 test('createSystem rejects stopOnSignals for a runtime without signals', async (t) => {
@@ -323,11 +321,108 @@ test('stopOnSignals rejects SIGKILL and unknown names', async (t) => {
     })
 })
 
+// A SIGTERM that nobody else handles
+
+/** Systems without `stopOnSignals` in one process. The first needs 1 s to stop, the second 2 s. */
+async function byDefault({ hasTwoCopies = false } = {}) {
+  const process = new FakeProcess()
+  const runtime = runtimeOf(process)
+  const second = hasTwoCopies ? { ...runtime, signals: new ProcessSignals(process, runtime.clock) } : runtime
+  const systems = [await createSystem({ name: 'a', runtime, log: false })]
+  systems.push(await createSystem({ name: 'b', runtime: second, log: false }))
+  for (const [i, system] of systems.entries())
+    system.onStop(
+      'before-stop',
+      'slow',
+      () => new Promise((done) => void runtime.scheduler.after(1_000 * (i + 1), done)),
+    )
+  return { process, runtime, systems, stopped: () => systems.map((system) => system.stopped) }
+}
+
+test('an unhandled SIGTERM stops all systems, also those of another copy of Troupe, and is raised again', async (t) => {
+  for (const hasTwoCopies of [false, true]) {
+    const { process, runtime, stopped } = await byDefault({ hasTwoCopies })
+    process.signal('SIGTERM')
+    await runtime.advance(1_999)
+    t.deepEqual(process.raised, [])
+    await runtime.advance(1)
+
+    t.deepEqual(stopped(), [true, true])
+    t.deepEqual([process.raised, process.statuses, process.eventNames()], [['SIGTERM'], [], []])
+  }
+})
+
+test('a listener that the program adds later handles SIGTERM alone, for as long as it listens', async (t) => {
+  const { process, runtime, stopped } = await byDefault()
+  const seen = []
+  process.once('SIGTERM', () => seen.push(process.listenerCount('SIGTERM')))
+
+  process.signal('SIGTERM')
+  await runtime.advance(10_000)
+  t.deepEqual([seen, stopped(), process.raised], [[0], [false, false], []])
+
+  process.signal('SIGTERM')
+  await runtime.advance(10_000)
+  t.deepEqual([stopped(), process.raised], [[true, true], ['SIGTERM']])
+})
+
+test('the hooks of signal-exit do not handle SIGTERM, and run after the stop', async (t) => {
+  const { process, runtime, stopped } = await byDefault()
+  const seen = []
+  process.__signal_exit_emitter__ = { count: 1 }
+  process.on('SIGTERM', () => process.listenerCount('SIGTERM') === 1 && seen.push(stopped()))
+
+  process.signal('SIGTERM')
+  await runtime.advance(10_000)
+
+  t.deepEqual(seen, [[true, true]])
+})
+
+test('a second unhandled SIGTERM ends the process immediately, unless it is an echo', async (t) => {
+  const { process, runtime } = await byDefault()
+  process.signal('SIGTERM')
+  process.signal('SIGTERM')
+  await runtime.advance(500)
+  t.deepEqual(process.raised, [])
+
+  process.signal('SIGTERM')
+  t.deepEqual(process.raised, ['SIGTERM'])
+})
+
+test('the first process of a container exits with status 143 after an unhandled SIGTERM', async (t) => {
+  const { process, runtime } = await byDefault()
+  process.pid = 1
+  process.signal('SIGTERM')
+  await runtime.advance(2_000)
+  t.deepEqual(process.statuses, [143])
+})
+
+test('a system with stopOnSignals ends the process only after those without it have stopped', async (t) => {
+  const { process, runtime, stopped } = await byDefault()
+  await createSystem({ name: 'c', runtime, log: false, stopOnSignals: true })
+  process.signal('SIGTERM')
+  await runtime.advance(1_999)
+  t.deepEqual(process.statuses, [])
+  await runtime.advance(1)
+  t.deepEqual([stopped(), process.statuses, process.raised], [[true, true], [0], []])
+})
+
+test('systems share one listener for SIGTERM until the last has stopped, and stopOnSignals: false has none', async (t) => {
+  const { process, runtime, systems } = await byDefault()
+  await createSystem({ name: 'c', runtime, log: false, stopOnSignals: false })
+  for (const system of systems) {
+    t.is(process.listenerCount('SIGTERM'), 1)
+    void system.stop()
+    await runtime.advance(2_000)
+  }
+  t.deepEqual(process.eventNames(), [])
+})
+
 // Signals to a real process
 
 /** Starts a process with a node whose handler runs. Its messages go to `heard`. */
-async function startProcess(handlerMs: number | 'forever', stopTimeoutMs: number) {
-  const child = fork((await programs).path(CHILD), [`${handlerMs}`, `${stopTimeoutMs}`], { execArgv: [] })
+async function startProcess(handlerMs: number | 'forever', stopTimeoutMs: number, mode = 'stopOnSignals') {
+  const child = fork((await programs).path(CHILD), [`${handlerMs}`, `${stopTimeoutMs}`, mode], { execArgv: [] })
   running.add(child)
   const heard: string[] = []
   // Not `exit`, which may come before the last messages.
@@ -353,6 +448,16 @@ slowTest(
     t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
   },
 )
+
+slowTest('an unhandled SIGTERM lets the running handler end, and then ends the process [real time]', async (t) => {
+  const { child, heard, exited } = await startProcess(50, LONG_MS, 'default')
+
+  child.kill('SIGTERM')
+  await exited
+
+  t.is(child.signalCode, 'SIGTERM')
+  t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
+})
 
 slowTest(
   'SIGTERM kills a handler that hangs at its limit, and the process ends with status 1 [real time]',

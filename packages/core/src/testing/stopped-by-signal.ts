@@ -1,6 +1,6 @@
 /**
- * A node in its own process that stops at signals. Arguments: how long its handler takes after that, in ms, or `forever`; and
- * the time limit of the stop, in ms.
+ * A node in its own process that stops at signals. Arguments: how long its handler takes after that, in ms, or `forever`;
+ * the time limit of the stop, in ms; and `stopOnSignals` or `default`.
  */
 import { actor } from '../actor/actor.ts'
 import { createSystem } from '../create-system.ts'
@@ -22,7 +22,8 @@ const worker = actor('worker', (ctx) => {
 })
 
 const stopTimeoutMs = Number(process.argv[3])
-const system = await createSystem({ name: 'child', log: false, stopOnSignals: true, stopTimeoutMs })
+const signals = process.argv[4] === 'default' ? {} : { stopOnSignals: true }
+const system = await createSystem({ name: 'child', log: false, stopTimeoutMs, ...signals })
 system.events.subscribe(({ type }) => type === 'actor-killed' && say(type))
 system.onStop('connections-closed', 'say', () => say('stopped'))
 system.spawn(worker).tell('work')

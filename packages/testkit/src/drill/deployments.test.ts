@@ -107,12 +107,17 @@ test.serial('a full restart may fail requests until all nodes are ready, and los
   t.true((await drill('full-restart', cluster({ onStart: coldFor(20_000), request }))).overBudget.failed > 10)
 })
 
+test.serial('SIGTERM stops a system gracefully by default', async (t) => {
+  const report = await drill('rolling-restart', cluster({ system: {}, perSecond: 9 }))
+  t.is(report.overBudget.killed, undefined)
+})
+
 test.serial('SIGTERM kills a process without a handler', async (t) => {
   const killed = /^SIGTERM kills n1, .*stopOnSignals/
   for (const [event, system] of [
-    ['rolling-restart', {}],
+    ['rolling-restart', { stopOnSignals: false }],
     ['rolling-restart', { stopOnSignals: ['SIGINT'] }],
-    ['rollback', {}],
+    ['rollback', { stopOnSignals: false }],
   ]) {
     const report = await drill(event, cluster({ system, perSecond: 9 }))
     t.regex(report.overBudget.killed, killed)

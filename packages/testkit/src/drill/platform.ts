@@ -114,7 +114,7 @@ export class Platform<App> {
     const { process, instance } = this.#slots.get(name)!
     if (process !== null) process.stopAtMs = world.nowMs
     if (instance?.hasExited === false && !world.handlesTerminate(name))
-      this.killed ??= `SIGTERM kills ${name}, which has no handler for it; pass "stopOnSignals: true" to createSystem, as startNode does`
+      this.killed ??= `SIGTERM kills ${name}, which has no handler for it; remove "stopOnSignals" from createSystem, or include SIGTERM`
 
     await Promise.race([world.terminate(name), world.sleep(GRACE_MS)])
     if (world.nodes.has(name))

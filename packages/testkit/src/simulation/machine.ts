@@ -63,6 +63,8 @@ export class Machine {
   #restart: Task | null = null
   /** The handlers of SIGTERM in its latest process. */
   #onTerminate = new Set<(name: string) => Promise<number>>()
+  /** The stops of its systems that have no `stopOnSignals`. */
+  #beforeTermination = new Set<() => Promise<unknown>>()
 
   /** @param number identifies the machine in the trace */
   constructor(
@@ -82,7 +84,7 @@ export class Machine {
   }
 
   get handlesTerminate(): boolean {
-    return this.#onTerminate.size > 0
+    return this.#onTerminate.size + this.#beforeTermination.size > 0
   }
 
   /** @returns the node, when its program has started; pending for ever if the process ends before */
@@ -134,7 +136,11 @@ export class Machine {
 
   /** Sends SIGTERM, which kills a process without a handler. @returns resolves when the process has ended */
   terminate(): Promise<void> {
-    const runHandlers = (): Promise<unknown> => Promise.all(Array.from(this.#onTerminate, (end) => end(TERMINATE)))
+    const stops = this.#beforeTermination
+    const runHandlers = async (): Promise<void> => {
+      await Promise.all(Array.from(this.#onTerminate, (end) => end(TERMINATE)))
+      await Promise.all(Array.from(stops, (stop) => stop()))
+    }
     return this.#endAfter(this.handlesTerminate ? runHandlers : null)
   }
 
@@ -219,7 +225,13 @@ export class Machine {
     }
     const onTerminate = new Set<(name: string) => Promise<number>>()
     this.#onTerminate = onTerminate
+    const stops = new Set<() => Promise<unknown>>()
+    this.#beforeTermination = stops
     const signals: Signals = {
+      beforeTermination(stop) {
+        stops.add(stop)
+        return () => void stops.delete(stop)
+      },
       onSignal(names, end) {
         // A new function, because the same one may be added twice.
         const handler = (name: string): Promise<number> => end(name)
