@@ -1,7 +1,9 @@
 import {
+  type AnyRef,
   type AskError,
   type Caller,
   type Context,
+  type DeadLetterReason,
   type Deferred,
   type Forwarded,
   InvalidOptionError,
@@ -9,14 +11,18 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
+import { currentPayloadOf, deadLetter } from '@troupe/core/hooks/internal'
 import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
 
+/** The parts of a context by which a router reports a lost tell. */
+export type Reporter = Pick<Context<never>, 'clock' | 'log'> & { readonly self: AnyRef }
+
 /** Forwards a tell. A message that cannot be sent must not fail the router. */
 export function passOn(
-  ctx: Pick<Context<never>, 'clock' | 'log'>,
+  ctx: Reporter,
   to: Ref<AnyProtocol>,
   name: string,
   payload: unknown,
@@ -28,16 +34,29 @@ export function passOn(
     else to.tell(name, payload)
   } catch (error) {
     warnLimited(ctx, `cannot forward "${name}"`, error, 'forward')
+    deadLetter(ctx.self, 'not-serializable', name, payload)
   }
 }
 
-export function rejectedTell(name: string): string {
-  return `rejected "${name}", which was sent with tell`
+/** Logs a tell that a router does not pass on. */
+export function warnOfTell(ctx: Reporter, name: string, error: unknown): void {
+  warnLimited(ctx, `rejected "${name}", which was sent with tell`, error, 'rejected')
 }
 
-/** Rejects the present message. If its sender does not wait for an answer, the error is logged. */
+/** Reports a tell for which its sender has got true: in the log, and as a dead letter. */
+export function dropTell(
+  ctx: Reporter,
+  { name, payload }: { readonly name: string; readonly payload: unknown },
+  reason: DeadLetterReason,
+  error: unknown,
+): void {
+  warnOfTell(ctx, name, error)
+  deadLetter(ctx.self, reason, name, payload)
+}
+
+/** Rejects the present message. If its sender does not wait for an answer, the error is logged, and the message is a dead letter. */
 export function refuse<P>(ctx: Context<P>, name: string, error: unknown): Forwarded {
-  if (ctx.remainingMs === null) warnLimited(ctx, rejectedTell(name), error, 'rejected')
+  if (ctx.remainingMs === null) dropTell(ctx, { name, payload: currentPayloadOf(ctx.self) }, 'rejected', error)
   return ctx.replyError(error)
 }
 

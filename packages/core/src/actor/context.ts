@@ -47,6 +47,8 @@ export interface AnyActor {
   pathOf?(args: never): string
   /** Set by `urgent`. For the packages of Troupe. */
   readonly isUrgent?: boolean
+  /** Set by `asRouter`. For the packages of Troupe. */
+  readonly isRouter?: boolean
   /** Set by `neverRefused`. For the packages of Troupe. */
   readonly isNeverRefused?: boolean
   /** Set by `withReads`. For the packages of Troupe. */

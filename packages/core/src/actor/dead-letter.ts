@@ -10,7 +10,7 @@ export type DeadLetterReason =
   | 'stopped'
   /** The behaviour has no handler of that name. */
   | 'unhandled'
-  /** An entity has refused a durable message, or its handler has kept failing. */
+  /** An entity has refused a durable message, or its handler has kept failing; or a router has refused a tell. */
   | 'rejected'
   /** A client's message broke a rule of `expose`, or the rate limit. */
   | 'denied'

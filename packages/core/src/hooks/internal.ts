@@ -54,7 +54,7 @@ export { FrameTooLargeError, StaleContextError } from '../errors.ts'
 // For strategies
 
 export { hosted, urgent, withReads } from '../actor/actor.ts'
-export { hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
+export { hasRunHandler, hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
 export { throughQueue } from '../actor/ask/overload.ts'
 export { reportingHeldUp } from '../actor/ask/pending-ask.ts'
 export { isDeclined } from '../actor/ask/replied.ts'
@@ -63,15 +63,24 @@ export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
 export { waitingFor } from '../actor/cell/resources.ts'
 export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
+export {
+  asRouter,
+  type Backlog,
+  currentPayloadOf,
+  deadLetter,
+  finishBeforeStop,
+  rejectTells,
+  tryTell,
+} from '../actor/routing.ts'
 export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
+export { Fifo } from '../mailbox/fifo.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
 export { whenSilent } from '../remoting/peers/remote-ref.ts'
 export { type DueAsk, type EarlierQueue, LATER_WORK } from '../runtime/admission.ts'
 export { checkFormat } from '../runtime/disk.ts'
 export { RenewedSet } from '../runtime/renewed.ts'
 export { resumeAfterWork } from '../supervision/strategies.ts'
-export { logOf } from '../system/actor-log.ts'
 
 // For testkit
 

@@ -122,15 +122,6 @@ export function warnLimited(
   log.write(kind, 'warn', '', line, error === undefined ? '' : textsOf(error).message, error)
 }
 
-/** The log of each system, by its clock. */
-export const systemLogs: WeakMap<Clock, Context<never>['log']> = new WeakMap()
-
-/** The log of a context, or of the system whose clock an object has. */
-export function logOf(owner: { readonly clock: Clock }): Context<never>['log'] | undefined {
-  const { log } = owner as Partial<Context<never>>
-  return typeof log?.warn === 'function' ? log : systemLogs.get(owner.clock)
-}
-
 /** The first stack frame of the program's own code, or else the first one. The message is skipped, because a stranger may have chosen it. */
 function siteOf(error: unknown): string | undefined {
   const stack = read(error, 'stack')

@@ -40,7 +40,6 @@ import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { CertificateRefusal } from '../transport/certificate-refusals.ts'
-import { systemLogs } from './actor-log.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
 import type { SystemEvents } from './events.ts'
@@ -214,7 +213,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#internal = this.#root.spawn(guardian, { name: 'system', stopTimeoutMs })
     this.#user = this.#root.spawn(guardian, { name: 'user', stopTimeoutMs })
     this.log = this.logger('/')
-    systemLogs.set(this.clock, this.log)
     const { warning } = this.taskContext
     if (warning !== null) this.log.warn(warning)
     this.#seeds = settings.seeds
@@ -589,6 +587,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const isEnd = origin !== null && (reason === 'stopped' || reason === 'node-down')
     const cause = isEnd ? this.whyStopped(name) : undefined
     this.#aside(() => this.#reports.undelivered(reason, target, name, payload, origin, cause))
+  }
+
+  forwardRejected(target: string, name: string): void {
+    this.#aside(() => this.#reports.forwardRejected(target, name))
   }
 
   /** For the asker of `message`, who would otherwise look for a fault of the actor; undefined unless this node stops. */

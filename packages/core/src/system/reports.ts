@@ -11,7 +11,7 @@ import {
   type LogSink,
   loggerFor,
 } from '../actor/logger.ts'
-import { toError } from '../errors.ts'
+import { describe, toError } from '../errors.ts'
 import type { PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
 import type { Clock } from '../runtime/runtime.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
@@ -41,6 +41,11 @@ export class Reports {
 
   threw(line: string, error: unknown): void {
     this.#actors.threw(line, error)
+  }
+
+  forwardRejected(path: string, name: string): void {
+    const line = `its mailbox is full, so the forwarded tell ${describe(name)} is a dead letter`
+    this.#actors.write('forward-rejected', 'warn', path, line, '')
   }
 
   backlog(path: string, queued: number): void {

@@ -159,6 +159,8 @@ export function conclude(
     }
     case 'failed': {
       const [, , reason, fields] = outcome
+      // Only a handler of the user can have refused it there.
+      origin.markHandled?.()
       if (reason === 'refused') return void origin.fail(errorOf(fields), reason)
       const { message, name, code, causes } = fields
       return void origin.fail(new ActorFailedError(asked.path, message, name, code, unpackCauses(causes)), reason)

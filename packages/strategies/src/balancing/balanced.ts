@@ -1,12 +1,20 @@
-import { type AnyRef, type AskOptions, type Clock, InvalidOptionError, type Random, type Ref } from '@troupe/core'
-import { logOf } from '@troupe/core/hooks/internal'
+import {
+  type AnyRef,
+  AskError,
+  type AskFailureReason,
+  type AskOptions,
+  type Clock,
+  InvalidOptionError,
+  type Random,
+  type Ref,
+} from '@troupe/core'
 import { promiseAnswer } from '@troupe/core/internal'
 import type { AnyProtocol } from '../relay.ts'
 import { type Askable, type Choices, Chooser, type OutcomeListener } from './chooser.ts'
 import { NoRouteesError } from './errors.ts'
-import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from './key-of-payload.ts'
+import { type KeyFinder, keyBy, keyOfPayload, requiringKeys } from './key-of-payload.ts'
 import { RecentErrors } from './recent-errors.ts'
-import { type BalancingChoice, isStrategy, withRandom } from './strategy.ts'
+import { type BalancingChoice, isStrategy, tiesKeys, withRandom } from './strategy.ts'
 import { placeOfRef, type WeightedTarget } from './targets/member.ts'
 import { MissingHandlers } from './targets/missing-handlers.ts'
 import { areTargets } from './targets/target-set.ts'
@@ -27,6 +35,9 @@ export interface BalancedOwner {
 /** How long a target that was unreachable or rejected a request gets nothing, in ms. */
 const OUT_MS = 1_000
 
+/** The reasons for which an ask shows that its target has terminated. */
+const ENDED: ReadonlySet<AskFailureReason> = new Set(['stopped', 'stale-ref', 'not-found', 'node-down'])
+
 /**
  * Balances on the caller's side: no actor in between, and no hop more. Takes the strategies that `balancer` takes.
  *
@@ -36,7 +47,7 @@ const OUT_MS = 1_000
  * ```
  * An ask that surely reached no handler goes on to the next target; while there is none, it fails at once: nothing
  * waits here. Nobody watches the targets: tell it of others by `use`, from a `ctx.subscribe` say. A `tell` with nobody
- * to go to returns false.
+ * to go to returns false. A message that a key ties to a target goes to another one only after that target has terminated.
  *
  * @throws {InvalidOptionError}
  */
@@ -68,6 +79,8 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
   version = 0
   /** The targets that may get a message. The list object only changes with its contents. */
   #available: readonly BalancedTarget[] = []
+  /** The targets that are not known to have terminated. They keep their keys. */
+  #live: readonly BalancedTarget[] = []
   /** When the first unavailable target becomes available again. */
   #changesAtMs = Number.POSITIVE_INFINITY
 
@@ -80,9 +93,8 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     this.#clock = clock
     this.#owner = owner
     this.#chooser = new Chooser<BalancedTarget>(withRandom(strategy, random), clock, this)
-    const log = this.#chooser.strategy.byKey === true ? logOf(owner) : undefined
     const advice = 'send a string, or an object with a `key`'
-    this.#key = log === undefined ? keyOfPayload : warnOfMissingKeys(keyOfPayload, log, advice)
+    this.#key = strategy.byKey === true ? requiringKeys(keyOfPayload, advice) : keyOfPayload
     this.use(targets)
   }
 
@@ -142,11 +154,12 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
   }
 
   isTiedByKey({ name, payload }: Asked): boolean {
-    return this.#chooser.strategy.byKey === true && keyBy(this.#key, name, payload) !== undefined
+    return tiesKeys(this.#chooser.strategy) && keyBy(this.#key, name, payload) !== undefined
   }
 
-  takeOut(target: BalancedTarget): void {
+  takeOut(target: BalancedTarget, hasEnded: boolean): void {
     const nowMs = this.#clock.now()
+    if (hasEnded) target.endedUntilMs = nowMs + OUT_MS
     target.outUntilMs = nowMs + OUT_MS
     this.#refresh(nowMs)
   }
@@ -166,15 +179,18 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     unhandledBy?: readonly BalancedTarget[],
   ): BalancedTarget | undefined {
     if (nowMs >= this.#changesAtMs) this.#refresh(nowMs)
+    const key = keyBy(this.#key, name, payload)
+    if (key !== undefined && tiesKeys(this.#chooser.strategy)) return this.#chooser.pick(this.#live, key, nowMs)
     const targets =
       unhandledBy === undefined
         ? this.#available
         : this.#available.filter((target) => !target.missing.has(name, nowMs) && !unhandledBy.includes(target))
-    return this.#chooser.pick(targets, keyBy(this.#key, name, payload), nowMs)
+    return this.#chooser.pick(targets, key, nowMs)
   }
 
   #refresh(nowMs: number): void {
     this.#available = this.all.filter(({ outUntilMs }) => outUntilMs <= nowMs)
+    this.#live = this.all.filter(({ endedUntilMs }) => endedUntilMs <= nowMs)
     const out = this.all.filter(({ outUntilMs }) => outUntilMs > nowMs)
     this.#changesAtMs = Math.min(...out.map(({ outUntilMs }) => outUntilMs))
   }
@@ -192,6 +208,8 @@ class BalancedTarget implements Askable {
   readonly missing: MissingHandlers = new MissingHandlers()
   reports: boolean | null = null
   outUntilMs = 0
+  /** It is tried again afterwards: it may be a router whose routee had terminated, or a name that is in use again. */
+  endedUntilMs = 0
 
   constructor(ref: Ref<AnyProtocol>) {
     this.id = ref.id
@@ -242,9 +260,11 @@ class Asked implements OutcomeListener {
 
   failed(error: unknown, verdict: Verdict, nowMs: number): void {
     const isUnseen = verdict === 'away' || verdict === 'full' || verdict === 'draining'
-    if (isUnseen || verdict === 'lost') this.#owner.takeOut(this.target!)
+    const hasEnded = verdict === 'away' && error instanceof AskError && ENDED.has(error.reason)
+    if (isUnseen || verdict === 'lost') this.#owner.takeOut(this.target!, hasEnded)
     this.lastError = error
-    const isPassedOn = verdict === 'unhandled' && !this.#owner.isTiedByKey(this)
+    if (this.#owner.isTiedByKey(this) && !hasEnded) return void this.reject(error)
+    const isPassedOn = verdict === 'unhandled'
     if (isPassedOn) {
       this.target!.missing.add(this.name, nowMs)
       this.unhandledBy = [...(this.unhandledBy ?? []), this.target!]

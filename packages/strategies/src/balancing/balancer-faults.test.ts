@@ -431,7 +431,9 @@ test('a balancer that stops still relays the answers in flight, those of removed
     await runtime.advance(50)
     replies[0]!.resolve('done')
     replies[1]!.reject(new NodeFullError('target', 1, 1))
-    t.deepEqual(await within(runtime, Promise.all(answers)), ['done', 'QUEUE_CLOSED'])
+    await runtime.advance(50)
+    replies[2]?.resolve('sent again')
+    t.deepEqual(await within(runtime, Promise.all(answers)), ['done', isTakenOff ? 'QUEUE_CLOSED' : 'sent again'])
     await within(runtime, stopped, 1)
   }
 })
@@ -497,7 +499,7 @@ test('queued requests wait for the end of an outage when no target can be reache
   t.deepEqual(await within(runtime, Promise.all(answers)), ['a', 'a', 'a', 'a'])
 })
 
-test('a drained target gets no new requests, answers the ones it has, and is removed; its keys move to another target', async (t) => {
+test('a drained target gets no new requests, answers the ones it has, and is removed; then its keys move to another target', async (t) => {
   const { runtime, desk, front } = await stage()
   const desks = ['a', 'b', 'c'].map(desk)
   const ref = front({ strategy: new HashBalancing(), targets: desks.map((each) => each.ref), affinity: {} })
@@ -509,12 +511,14 @@ test('a drained target gets no new requests, answers the ones it has, and is rem
 
   let drained = false
   void ref.ask('$drain', home.ref).then(() => (drained = true))
-  const moved = await within(runtime, Promise.all(keys.map((key) => ref.ask('work', key))))
+  const waiting = Promise.all(keys.map((key) => ref.ask('work', key)))
 
-  t.false(moved.includes('a'))
+  t.is((await report(ref)).queued, keys.length)
   t.deepEqual([drained, (await report(ref)).targets.length], [false, 3])
   home.finish()
   t.is(await within(runtime, last), 'a')
+  const moved = await within(runtime, waiting)
+  t.false(moved.includes('a'))
   await runtime.settle()
   t.deepEqual([drained, (await report(ref)).targets.length], [true, 2])
   ref.tell('$add', { ref: home.ref })

@@ -26,7 +26,7 @@ export interface BalancerOptions<P> {
   readonly targets?: readonly (Ref<P> | WeightedTarget<P>)[]
   /** Follows the actors registered under this protocol, here and on connected nodes. A `node` may announce its `weight`. */
   readonly follow?: Protocol<P>
-  /** Finds the key of a request, for strategies that use one. Default: a string payload, or its `key`. */
+  /** Finds the key of a request, for strategies that use one. Default: a string payload, or its `key`. A payload without one is refused. */
   readonly key?: KeyFinder
   /** How urgent a request is: any number, the lowest first, each with `limits` of its own. Default: all 0. */
   readonly priority?: (name: string, payload: unknown) => number
@@ -83,7 +83,7 @@ export interface BalancerOptions<P> {
   readonly hedge?: HedgeOptions | false
   /**
    * Keeps requests with equal keys at the target of the last one, whatever the strategy picks. Default false. A key moves
-   * permanently if its target terminates, is ejected or is drained. While the target is full, requests go to other targets.
+   * only if its target terminates or is removed. While the target is full or unreachable, its requests wait.
    */
   readonly affinity?: AffinityOptions | false
 }

@@ -15,13 +15,14 @@ import test from 'ava'
 import * as fc from 'fast-check'
 import { within } from '../testing/within.ts'
 import { balancer, HashBalancing, LeastConnections, node, RandomChoice, RoundRobin } from './index.ts'
+import { payloadSize } from './requests/payload-size.ts'
 import { PriorityQueue, type Queued } from './requests/priority-queue.ts'
-import { payloadSize, Shedding } from './requests/request-queue.ts'
+import { Shedding } from './requests/request-queue.ts'
 import { HedgeDelay } from './resilience/hedge-delay.ts'
 import { type Limited, Limits } from './resilience/limits.ts'
 import { type Ejection, type EjectOptions, OutlierEjection } from './resilience/outlier-ejection.ts'
 import { RetryBudget } from './resilience/retry-budget.ts'
-import { SlowStart, thresholdOf } from './resilience/slow-start.ts'
+import { SlowStart } from './resilience/slow-start.ts'
 import { Affinity } from './targets/affinity.ts'
 import { Capacity, Circuit } from './targets/health.ts'
 
@@ -134,7 +135,7 @@ test('a request is refused when its key or priority function throws, and numbers
   const start = (options: object) =>
     system.spawn(balancer<{ who: (_: unknown) => string }>({ strategy: new HashBalancing(), targets, ...options }))
   const byKey = start({ key: (_: string, payload: unknown) => userOf(payload) })
-  const byPriority = start({ priority: (_: string, payload: unknown) => userOf(payload) })
+  const byPriority = start({ key: () => 'k', priority: (_: string, payload: unknown) => userOf(payload) })
 
   for (const ref of [byKey, byPriority]) {
     t.like(await t.throwsAsync(within(runtime, ref.ask('who', null))), {
@@ -556,15 +557,6 @@ test('slow start: with a window of 60 s half the share after 30 s, a tenth after
   t.is(new SlowStart({ windowMs: 500 }).share(250), 0.5)
 })
 
-test('slow start: a key moves to a target that comes back once, and as many do as its share says', (t) => {
-  const keys = names(10_000)
-  const moved = (share: number): string[] => keys.filter((key) => thresholdOf(key) < share)
-
-  t.true(Math.abs(moved(0.3).length - 3_000) < 150)
-  const later = new Set(moved(0.6))
-  t.true(moved(0.3).every((key) => later.has(key)))
-})
-
 // Retry budget
 
 test('retry budget: a fifth of the requests of the last 10 s, and 10 a second', (t) => {
@@ -783,7 +775,7 @@ function takeAll(queue: PriorityQueue<Queued>): number[] {
 }
 
 function queued(sequence: number, priority = 0): Queued {
-  return { sequence, priority, sizeBytes: 10 }
+  return { sequence, priority, owner: sequence % 4, sizeBytes: 10 }
 }
 
 test('affinity: a key keeps its target while it is used, and the keys unused longest are forgotten first', (t) => {

@@ -11,7 +11,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
-import { captureContext, inFrontOf } from '@troupe/core/hooks/internal'
+import { asRouter, captureContext, inFrontOf } from '@troupe/core/hooks/internal'
 import { type AnyProtocol, orRefuse, refuse, refuseObserver, withRole } from '../relay.ts'
 import {
   type BalancerOptions,
@@ -21,7 +21,7 @@ import {
   partsOf,
 } from './balancer-options.ts'
 import { UnknownControlError } from './errors.ts'
-import { type KeyFinder, keyBy, warnOfMissingKeys } from './key-of-payload.ts'
+import { type KeyFinder, keyBy, requiringKeys } from './key-of-payload.ts'
 import { Request } from './requests/request.ts'
 import { Sender, type SenderMessages } from './requests/sender.ts'
 import type { Limited, Usage } from './resilience/limits.ts'
@@ -97,7 +97,7 @@ interface Inner extends BalancerControl<AnyProtocol>, EndNotices, Listings, Send
  *
  * Each ask is answered once: by a target, or with a reason. An ask that surely reached no handler is sent to another target.
  * One of unknown outcome is sent again only if it is `idempotent`; otherwise it fails with the outcome `unknown`. A tell is
- * never sent twice.
+ * never sent twice. A request that a key ties to a target goes to no other one while that target is alive.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -116,7 +116,7 @@ export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerC
     { supervise: alwaysResume },
   )
   const refs = (options.targets ?? []).map((target) => asTarget(target).ref)
-  return withRole('balancer', options.follow === undefined ? inFrontOf(refs, definition) : definition)
+  return withRole('balancer', asRouter(options.follow === undefined ? inFrontOf(refs, definition) : definition))
 }
 
 class Balancer {
@@ -139,10 +139,10 @@ class Balancer {
     this.#settings = settings
     this.#parts = parts
     const needsKeys = strategy.byKey === true || parts.affinity !== null
-    this.#key = needsKeys ? warnOfMissingKeys(settings.key, ctx.log) : settings.key
+    this.#key = needsKeys ? requiringKeys(settings.key) : settings.key
     this.#targets = new TargetSet(ctx, bounds, settings.fullTimeoutMs)
     this.#sender = new Sender(ctx, this.#targets, strategy, settings, parts)
-    ctx.onStop(() => this.#sender.close())
+    ctx.onStop(() => this.#targets.idle())
     if (strategy.probeEveryMs !== undefined) ctx.every(strategy.probeEveryMs, '$probe')
   }
 
@@ -181,8 +181,7 @@ class Balancer {
   $add(target: Ref<AnyProtocol> | WeightedTarget<AnyProtocol>): Forwarded | undefined {
     return orRefuse(this.#ctx, '$add', () => {
       this.#targets.add(asTarget(target))
-      // In a turn of its own: requests sent in this one would get the deadline of the `$add`.
-      this.#ctx.self.tell('$retry')
+      this.#retryLater()
       return undefined
     })
   }
@@ -191,6 +190,7 @@ class Balancer {
     const expected = isTargetRef(ref)
     if (expected !== null) return this.#refuse('$remove', 'ref', expected, ref)
     this.#targets.remove(ref)
+    this.#retryLater()
     return undefined
   }
 
@@ -201,6 +201,7 @@ class Balancer {
     if (target === undefined) return undefined
     const reply = this.#ctx.reply<void>()
     this.#targets.drain(target, reply)
+    this.#retryLater()
     return reply
   }
 
@@ -221,7 +222,7 @@ class Balancer {
       hedges,
       ejections: outliers?.total ?? 0,
       homes: affinity?.size ?? 0,
-      targets: [...this.#targets.all].map((member) => ({
+      targets: this.#targets.all.map((member) => ({
         ref: member.ref,
         weight: member.weight,
         inFlight: member.openAsks,
@@ -249,10 +250,12 @@ class Balancer {
 
   $weights(announcements: readonly AnyRef[]): void {
     this.#targets.setWeights(announcements)
+    this.#sender.sendQueued()
   }
 
   $ended({ ref }: Terminated): void {
     this.#targets.drop(ref)
+    this.#sender.sendQueued()
   }
 
   $retry(): void {
@@ -269,6 +272,11 @@ class Balancer {
 
   $probe(): void {
     this.#sender.probe(this.#ctx.clock.now())
+  }
+
+  /** Sends queued requests in a turn of their own: in this one they would get the deadline of the control message. */
+  #retryLater(): void {
+    if (this.#sender.queue.size > 0) this.#ctx.self.tell('$retry')
   }
 
   #refuse(name: string, what: string, expected: string, got: unknown): Forwarded {

@@ -18,7 +18,6 @@ import { within } from '../testing/within.ts'
 import type { Reporting } from './chooser.ts'
 import {
   type BalancingStrategy,
-  BoundedRingHash,
   balanced,
   balancer,
   group,
@@ -399,7 +398,6 @@ const strategies: Record<string, (random: Random) => BalancingStrategy> = {
   'peak ewma': () => new PeakEwma(),
   'least loaded': () => new LeastLoaded(),
   prequal: () => new Prequal(),
-  'bounded ring hash': () => new BoundedRingHash(),
   zones: () => new Zones({ zones: ['here'], within: new LeastConnections() }),
 }
 type Front = Pick<Ref<Work>, 'ask'>

@@ -1,4 +1,4 @@
-import { InvalidOptionError, type Logger } from '@troupe/core'
+import { InvalidOptionError } from '@troupe/core'
 
 /** Returns the key of a message, or undefined if it has none. A number counts as its digits. */
 export type KeyFinder = (name: string, payload: unknown) => string | number | undefined
@@ -23,24 +23,17 @@ export function keyBy(find: KeyFinder, name: string, payload: unknown): string |
   throw new InvalidOptionError('balancing', 'key', 'a function that returns a string, a number or undefined', key)
 }
 
-/** Maximum number of message names that get a warning. */
-const MAX_WARNINGS = 100
-
 /**
- * Adds a warning for the first payload of each message that has no key. The key is not guessed from a number or an `id`: equal ones
- * would send all requests of a working program to one target.
+ * Makes `find` throw for a payload without a key. The key is not guessed from a number or an `id`: equal ones would send all requests to
+ * one target. A message without a payload needs no key.
  */
-export function warnOfMissingKeys(
+export function requiringKeys(
   find: KeyFinder,
-  log: Pick<Logger, 'warn'>,
-  advice = 'return its key from the option `key`, such as `key: (name, payload) => payload.id`',
+  advice = 'return it from the option `key`, such as `key: (name, payload) => payload.id`',
 ): KeyFinder {
-  const warned = new Set<string>()
   return (name, payload) => {
     const key = keyBy(find, name, payload)
-    if (key !== undefined || payload === undefined || warned.has(name) || warned.size >= MAX_WARNINGS) return key
-    warned.add(name)
-    log.warn(`"${name}" has no key, so equal requests reach different targets; ${advice}`)
-    return undefined
+    if (key !== undefined || payload === undefined) return key
+    throw new InvalidOptionError('balancing', `key of ${name}`, `a string or a number; ${advice}`, key)
   }
 }

@@ -33,21 +33,17 @@ const STRATEGIES = {
   RoundRobin: () => new RoundRobin(),
   LeastConnections: () => new LeastConnections(),
   LeastLoaded: () => new LeastLoaded(),
-  HashBalancing: () => new HashBalancing(),
 }
 
 for (const [name, strategy] of Object.entries(STRATEGIES)) {
   test(`a balancer with ${name} passes an ask to the target that has its handler, and charges no target`, async (t) => {
     const { runtime, system, targets, askAll } = await start()
-    const front = system.spawn(
-      balancer({ strategy: strategy(), targets, idempotent: name === 'HashBalancing' ? 'all' : [] }),
-    )
+    const front = system.spawn(balancer({ strategy: strategy(), targets }))
     t.deepEqual(await askAll(front, 'quote', 60), [2])
     t.like(await within(runtime, front.ask('$report')), { ejections: 0 })
     t.deepEqual(await askAll(front, 'price', 60), [0, 1, 2])
   })
 
-  if (name === 'HashBalancing') continue
   test(`balanced with ${name} passes an ask to the target that has its handler`, async (t) => {
     const { runtime, targets, askAll } = await start()
     t.deepEqual(await askAll(balanced(targets, strategy(), runtime), 'quote', 60), [2])
@@ -102,9 +98,9 @@ test('a balancer passes on an ask to a pool of threads only if no handler has ru
   t.deepEqual([await askAll(front(pools), 'buy', 2), runs], [['not-sent unhandled'], 2])
 })
 
-test('an ask that a key ties to its target is not passed on, unless it is idempotent', async (t) => {
+test('an ask that a key ties to its target is not passed on, even if it is idempotent', async (t) => {
   const { runtime, system, targets, askAll } = await start()
-  const front = system.spawn(balancer({ strategy: new HashBalancing(), targets }))
+  const front = system.spawn(balancer({ strategy: new HashBalancing(), targets, idempotent: 'all' }))
   t.deepEqual(await askAll(front, 'quote', 60), [2, 'not-sent unhandled'])
   t.like(await within(runtime, front.ask('$report')), { ejections: 0 })
   t.deepEqual(await askAll(balanced(targets, new HashBalancing(), runtime), 'quote', 60), [2, 'not-sent unhandled'])

@@ -4,6 +4,7 @@ import {
   actor,
   alwaysResume,
   type Caller,
+  type Cancellable,
   type Context,
   type Deferred,
   type Protocol,
@@ -11,21 +12,27 @@ import {
   type Supervision,
 } from '@troupe/core'
 import {
+  asRouter,
   captureContext,
   type EarlierQueue,
+  Fifo,
+  finishBeforeStop,
   hosted,
   inFrontOf,
   isStopping,
+  queuedFor,
   relayedByRouter,
   throughQueue,
   waitingFor,
 } from '@troupe/core/hooks/internal'
 import { askingFor, checkOptions, defined, is, isOverloaded } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
-import { type AnyProtocol, refuse, withRole } from '../relay.ts'
+import { type AnyProtocol, dropTell, refuse, warnOfTell, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
 import { NodeDrainingError, NodeFullError, UnknownControlError } from './errors.ts'
+import { payloadSize } from './requests/payload-size.ts'
 import { QueueAdmission, type QueuedRequest } from './requests/queue-admission.ts'
+import { TellBudget } from './requests/tell-budget.ts'
 import { recentMean } from './strategy.ts'
 import { announceWeight, isWeight } from './targets/weights.ts'
 import { verdictOf } from './verdict.ts'
@@ -37,11 +44,10 @@ export interface NodeOptions {
    * request at a time in any case. Answer with `ctx.reply()`, or use a `pool`, to handle several.
    */
   readonly maxInFlight?: number
-  /** Maximum number of requests that wait for the service. Further ones fail with NODE_FULL. Default 256. */
+  /** Maximum number of asks that wait for the service. Further ones fail with NODE_FULL. Default 256. */
   readonly maxQueued?: number
   /**
-   * How long a tell may occupy the service, in ms. One whose handler has taken over the answer with `ctx.reply()` does so
-   * until that is settled. Default 30,000.
+   * How long a tell counts as in flight if its handler has called `ctx.reply()` and does not settle it, in ms. Default 30,000.
    */
   readonly tellTimeoutMs?: number
   /** Its weight in the balancers and groups that `follow` it, unless `$add` gives it another one. Default 1. */
@@ -52,6 +58,9 @@ export interface NodeOptions {
 
 /** Small enough that requests in a burst wait for a few turns. Further ones go to another node. */
 const DEFAULTS = { maxInFlight: 64, maxQueued: 256, tellTimeoutMs: 30_000 } as const
+
+/** The service gets a tell as an ask, whose answer frees its place. That ask must not expire before its handler has run. */
+const TELL_DEADLINE_MS = 2 ** 31 - 1
 
 /** The messages of a node besides those of its service. */
 export interface NodeControl {
@@ -74,26 +83,32 @@ export interface NodeReport {
 
 interface Inner extends NodeControl, Reporting {
   $ended: () => void
+  $overdue: (tell: Tell) => void
 }
 
-interface Waiting extends QueuedRequest {
+interface Ask extends QueuedRequest {
   readonly payload: unknown
   readonly caller: Caller | null
   readonly reply: Deferred<unknown>
   /** Whether the answer includes the load of this node. */
   readonly reports: boolean
-  readonly isTold: boolean
+  /** The number of tells that were queued before it, since the start. */
+  readonly tellsBefore: number
+}
+
+interface Tell extends Pick<Ask, 'name' | 'payload' | 'caller' | 'context'> {
+  sizeBytes: number
 }
 
 /**
  * Hosts a service. It limits the number of requests in the service, queues some more, rejects the rest, reports its
  * load, and drains. It has the protocol of the service. A request costs one more ask.
  *
- * A node that stops rejects the requests that its service has not begun, so that a balancer sends them to another
- * node. Those in progress may finish until `stopTimeoutMs`.
+ * A node that stops rejects the asks that its service has not begun, so that a balancer sends them to another node; with `drain`
+ * it serves them. Its tells, and the asks in progress, may finish until `stopTimeoutMs`.
  *
- * A request that times out frees its place, although the service may still be busy with it. A rejected tell is counted
- * and logged.
+ * Tells wait in order with the asks, up to 256 MiB; beyond that `tell` returns false. An ask that times out frees its place, although
+ * the service may still be busy with it.
  *
  * @param service an actor without `args`. For one with settings write a function: `node(orders({ currency: 'EUR' }))`
  * @throws {InvalidOptionError | UnknownOptionError}
@@ -122,7 +137,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     },
     { supervise: alwaysResume },
   )
-  return withRole('node', inFrontOf([service], definition))
+  return withRole('node', asRouter(inFrontOf([service], definition)))
 }
 
 class Node {
@@ -131,8 +146,16 @@ class Node {
   readonly #limits: Required<Omit<NodeOptions, 'supervise' | 'weight'>>
   readonly #meter = new ServiceMeter()
   readonly #admission: QueueAdmission
-  #waiting: Waiting[] = []
-  /** No waiting request expires before this time. */
+  readonly #budget: TellBudget
+  readonly #becameIdle: () => void
+  #asks: Ask[] = []
+  readonly #tells = new Fifo()
+  /** The number of tells that have left the queue, since the start. */
+  #tellsTaken = 0
+  /** The tells that count as in flight, each with the timer of its `tellTimeoutMs`. */
+  readonly #openTells = new Map<Tell, Cancellable>()
+  #isClosed = false
+  /** No waiting ask expires before this time. */
   #nextExpiryMs = Number.POSITIVE_INFINITY
   #inFlight = 0
   #answered = 0
@@ -142,7 +165,7 @@ class Node {
   #drained: Deferred<void>[] | null = null
   #whenIdle: (() => void) | null = null
   readonly #forService: EarlierQueue['node'] = {
-    backlogFactor: () => 1 + this.#waiting.length / this.#limits.maxInFlight,
+    backlogFactor: () => 1 + this.#queued / this.#limits.maxInFlight,
     waitedAtService: (timeoutMs, hasGrown) => this.#admission.waitedAtService(timeoutMs, hasGrown),
   }
 
@@ -155,8 +178,11 @@ class Node {
     this.#service = service
     this.#limits = limits
     this.#admission = new QueueAdmission(ctx)
-    // At once, and not after the service has finished. Meanwhile, other nodes can begin these requests.
-    ctx.signal.addEventListener('abort', () => this.#close())
+    this.#budget = new TellBudget(ctx)
+    this.#becameIdle = finishBeforeStop(ctx.self, {
+      isFinished: (isDrain) => this.#isFinished(isDrain),
+      close: () => this.#close(),
+    })
     // The service has stopped by then, and its last answers are in the mailbox of this node.
     ctx.onStop(() => this.#lastAnswers())
   }
@@ -168,53 +194,74 @@ class Node {
 
   $serve([name, payload, atMost = Number.POSITIVE_INFINITY]: readonly [string, unknown, number?]): never {
     // This is not an error: the caller prefers another node.
-    if (this.#inFlight + this.#waiting.length > atMost) return this.$load() as never
+    if (this.#inFlight + this.#queued > atMost) return this.$load() as never
     // The type of the answer is only known when the service has answered.
     return this.#accept(name, payload, true) as never
   }
 
   $load(): Load {
-    return [this.#inFlight + this.#waiting.length, this.#meter.meanMs]
+    return [this.#inFlight + this.#queued, this.#meter.meanMs]
+  }
+
+  get #queued(): number {
+    return this.#asks.length + this.#tells.size
+  }
+
+  get #hasRoom(): boolean {
+    return this.#inFlight < this.#limits.maxInFlight
   }
 
   #accept(name: string, payload: unknown, reports: boolean): unknown {
     const { self, remainingMs, clock, caller } = this.#ctx
-    const { maxInFlight, maxQueued, tellTimeoutMs } = this.#limits
     if (this.#drained !== null) return this.#refuse(name, new NodeDrainingError(self.path))
-    if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) this.#dropExpired()
-    if (this.#inFlight >= maxInFlight && this.#waiting.length >= maxQueued) {
-      if (remainingMs !== null) this.#admission.wasFull()
+    const context = captureContext(this.#ctx)
+    if (remainingMs === null) return this.#acceptTell({ name, payload, caller, context, sizeBytes: 0 })
+    if (this.#isFull(remainingMs)) this.#dropExpired()
+    if (this.#isFull(remainingMs)) {
+      this.#admission.wasFull()
       return this.#refuse(name, this.#fullError())
     }
-    const dueMs = clock.now() + (remainingMs ?? tellTimeoutMs)
-    const isTold = remainingMs === null
-    const waiting = {
+    const ask = {
       name,
       payload,
       caller,
       reply: this.#ctx.reply(),
-      dueMs,
+      dueMs: clock.now() + remainingMs,
       reports,
-      isTold,
-      context: captureContext(this.#ctx),
+      tellsBefore: this.#tellsTaken + this.#tells.size,
+      context,
       arrival: null,
       onEnd: null,
     }
-    if (this.#inFlight < maxInFlight) {
-      if (!isTold) this.#admission.bypass(waiting)
-      this.#serve(waiting)
+    if (this.#hasRoom) {
+      this.#admission.bypass(ask)
+      this.#serveAsk(ask)
     } else {
-      if (!isTold) this.#admission.enter(waiting)
-      this.#waiting.push(waiting)
-      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, dueMs)
+      this.#admission.enter(ask)
+      this.#asks.push(ask)
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, ask.dueMs)
     }
-    return waiting.reply
+    return ask.reply
+  }
+
+  /** An ask may follow any number of tells, unless it would time out behind them. */
+  #isFull(remainingMs: number): boolean {
+    const { maxQueued } = this.#limits
+    if (this.#hasRoom || this.#queued < maxQueued) return false
+    return this.#asks.length >= maxQueued || this.#queued * (this.#meter.meanMs ?? 0) > remainingMs
+  }
+
+  #acceptTell(tell: Tell): void {
+    if (this.#hasRoom) return void this.#serveTell(tell)
+    tell.sizeBytes = payloadSize(tell.payload)
+    this.#budget.take(tell.sizeBytes)
+    this.#tells.push(tell, undefined)
   }
 
   $report(): NodeReport {
     return {
       inFlight: this.#inFlight,
-      queued: this.#waiting.length,
+      queued: this.#queued,
       maxInFlight: this.#limits.maxInFlight,
       draining: this.#drained !== null,
       answered: this.#answered,
@@ -227,6 +274,7 @@ class Node {
     const reply = this.#ctx.reply<void>()
     this.#drained ??= []
     this.#drained.push(reply)
+    this.#budget.close(new NodeDrainingError(this.#ctx.self.path))
     this.#endIfDrained()
     return reply
   }
@@ -235,16 +283,54 @@ class Node {
     this.#ctx.stop()
   }
 
+  $overdue(tell: Tell): void {
+    if (!this.#openTells.has(tell)) return
+    // The tell may still be in the service's mailbox.
+    if (queuedFor(this.#service) !== 0) this.#limitTime(tell)
+    else this.#tellEnded(tell)
+  }
+
   #refuse(name: string, error: NodeFullError | NodeDrainingError): unknown {
     this.#refused++
     return refuse(this.#ctx, name, error)
   }
 
-  #serve({ name, payload, caller, reply, dueMs, reports, isTold, arrival, onEnd }: Waiting): void {
+  #serveTell(tell: Tell): void {
+    const { name, payload, caller } = tell
+    if (this.#inFlight++ === 0) this.#meter.began(this.#ctx.clock.now())
+    this.#limitTime(tell)
+    const options = askingFor(caller, { timeoutMs: TELL_DEADLINE_MS }, true)
+    this.#service.ask(name, payload, options).then(
+      () => {
+        this.#answered++
+        this.#meter.answered(this.#ctx.clock.now())
+        this.#tellEnded(tell)
+      },
+      (error) => {
+        // The runtime has made a dead letter of it.
+        if (error.outcome === 'not-sent') warnOfTell(this.#ctx, name, error)
+        this.#failed++
+        this.#tellEnded(tell)
+      },
+    )
+  }
+
+  #limitTime(tell: Tell): void {
+    this.#openTells.set(tell, this.#ctx.after(this.#limits.tellTimeoutMs, '$overdue', tell))
+  }
+
+  #tellEnded(tell: Tell): void {
+    this.#openTells.get(tell)?.cancel()
+    if (!this.#openTells.delete(tell)) return
+    this.#inFlight--
+    this.#next()
+  }
+
+  #serveAsk({ name, payload, caller, reply, dueMs, reports, arrival, onEnd }: Ask): void {
     const nowMs = this.#ctx.clock.now()
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
-    const options = askingFor(caller, waitingFor(reply, timeoutMs), isTold)
+    const options = askingFor(caller, waitingFor(reply, timeoutMs))
     const waitedMs = arrival === null ? 0 : arrival.timeoutMs - timeoutMs
     const queue = { waitedMs, roundTripMs: arrival?.roundTripMs ?? 0, node: this.#forService }
     this.#service.ask(name, payload, throughQueue(options, queue)).then(
@@ -283,10 +369,23 @@ class Node {
     return new NodeFullError(this.#ctx.self.path, this.#limits.maxInFlight, this.#limits.maxQueued)
   }
 
+  /** Whether the stop may go on to the service. A plain stop rejects waiting asks immediately, so that other nodes can begin them. */
+  #isFinished(isDrain: boolean): boolean {
+    if (!isDrain) this.#rejectAsks()
+    // The service finishes the asks that it has in its own stop.
+    return isStopping(this.#service) || this.#queued + this.#openTells.size === 0
+  }
+
   /** Rejects all requests that were not passed to the service. */
   #close(): void {
-    for (const { reply } of this.#waiting) reply.reject(new NodeDrainingError(this.#ctx.self.path))
-    this.#waiting = []
+    this.#isClosed = true
+    this.#rejectAsks()
+    const error = new NodeDrainingError(this.#ctx.self.path)
+    while (this.#tells.size > 0) dropTell(this.#ctx, this.#takeTell(), 'stopped', error)
+  }
+
+  #rejectAsks(): void {
+    for (const { reply } of this.#asks.splice(0)) reply.reject(new NodeDrainingError(this.#ctx.self.path))
   }
 
   #lastAnswers(): void | Promise<void> {
@@ -298,20 +397,35 @@ class Node {
 
   #next(): void {
     if (this.#inFlight === 0) this.#whenIdle?.()
-    if (this.#ctx.signal.aborted) return
+    if (this.#isClosed) return
     this.#dropExpired()
-    const next = this.#take()
-    if (next !== undefined) next.context(() => this.#serve(next))
+    const ask = this.#takeAsk()
+    if (ask !== undefined) ask.context(() => this.#serveAsk(ask))
+    else if (this.#tells.size > 0) {
+      const tell = this.#takeTell()
+      tell.context(() => this.#serveTell(tell))
+    }
+    if (this.#inFlight === 0) this.#becameIdle()
     this.#endIfDrained()
   }
 
-  /** Removes the next request that can still be answered in time. */
-  #take(): Waiting | undefined {
-    for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
-      if (this.#admission.admit(next, this.#waiting.length)) return next
+  /** Removes the next ask that can still be answered in time, unless a tell comes first. */
+  #takeAsk(): Ask | undefined {
+    while (this.#asks.length > 0 && this.#asks[0]!.tellsBefore <= this.#tellsTaken) {
+      const ask = this.#asks.shift()!
+      if (this.#admission.admit(ask, this.#queued)) return ask
       this.#refused++
     }
     return undefined
+  }
+
+  #takeTell(): Tell {
+    this.#tells.take()
+    const tell = this.#tells.head as Tell
+    this.#tells.forget()
+    this.#tellsTaken++
+    this.#budget.release(tell.sizeBytes)
+    return tell
   }
 
   /** Drops requests whose callers have timed out. */
@@ -319,7 +433,7 @@ class Node {
     const now = this.#ctx.clock.now()
     if (now < this.#nextExpiryMs) return
     this.#nextExpiryMs = Number.POSITIVE_INFINITY
-    this.#waiting = this.#waiting.filter(({ dueMs, reply }) => {
+    this.#asks = this.#asks.filter(({ dueMs, reply }) => {
       if (dueMs <= now) reply.reject(this.#fullError())
       else this.#nextExpiryMs = Math.min(this.#nextExpiryMs, dueMs)
       return dueMs > now
@@ -327,7 +441,7 @@ class Node {
   }
 
   #endIfDrained(): void {
-    if (this.#drained === null || this.#inFlight > 0 || this.#waiting.length > 0) return
+    if (this.#drained === null || this.#inFlight + this.#queued > 0) return
     for (const reply of this.#drained) reply.resolve()
     this.#drained = []
     this.#ctx.stop()

@@ -68,12 +68,17 @@ export interface BalancingStrategy {
    * report their load do so with each answer, and when `probe` returns them.
    */
   readonly learnsFrom?: Feedback
-  /** Whether equal keys go to the same target. A target that returns after an outage then gets each key back once. */
+  /**
+   * Whether equal keys go to the same target. For a request with a key, `pick` then gets all targets, available or not, and the
+   * request waits for the picked one. A payload without a key is refused.
+   */
   readonly byKey?: boolean
+  /** Whether a strategy `byKey` only prefers a target. `pick` then gets the available ones, and a request may be retried elsewhere. */
+  readonly spills?: boolean
   /**
    * Returns the target of the next request. The strategy may count it as sent.
    *
-   * @param targets the available targets. The same list object means the same targets with the same weights as
+   * @param targets the available targets, but see `byKey`. The same list object means the same targets with the same weights as
    *   before
    * @param key the key of the request, for strategies that send equal keys to the same target
    * @param nowMs 0 if the strategy learns from nothing, because reading a clock costs more than a pick
@@ -121,6 +126,11 @@ export type Feedback = 'nothing' | 'answers' | 'reports'
 
 export function feedbackOf({ learnsFrom }: BalancingStrategy): Feedback {
   return learnsFrom ?? 'answers'
+}
+
+/** Whether a strategy ties each key to one target. */
+export function tiesKeys({ byKey, spills }: BalancingStrategy): boolean {
+  return byKey === true && spills !== true
 }
 
 export function copyForZone(strategy: BalancingStrategy): BalancingStrategy {

@@ -1,5 +1,5 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
-import { hasRunNoHandler, isDeclined } from '@troupe/core/hooks/internal'
+import { hasRunHandler, hasRunNoHandler, isDeclined } from '@troupe/core/hooks/internal'
 import { isOverloaded } from '@troupe/core/internal'
 import { refusalOf } from '../relay.ts'
 
@@ -41,13 +41,17 @@ export function verdictOf(error: AskError): Verdict {
   // The target has answered: it can be reached, whatever it could not reach itself.
   if (outcome === 'unknown' && reason !== 'not-serializable' && error.cause instanceof ReplyError) return 'silent'
   if (reason === 'timeout') return outcome === 'unknown' ? 'silent' : 'unread'
+  // A handler has forwarded the request to a full actor.
+  if (outcome === 'unknown' && BY_REASON[reason] === 'full') return 'silent'
   return BY_REASON[reason] ?? (outcome === 'unknown' ? 'lost' : 'away')
 }
 
 function verdictOfAnswer(error: AskError): Verdict {
   const code = refusalOf(error) ?? ''
   if (error.cause instanceof ActorFailedError || FAILURE_CODES.has(code)) return 'failed'
-  return REFUSED[code] ?? (isDeclined(error) ? 'answered' : 'rejected')
+  if (code === 'ASK_UNKNOWN') return 'silent'
+  const unseen = hasRunHandler(error) ? undefined : REFUSED[code]
+  return unseen ?? (isDeclined(error) ? 'answered' : 'rejected')
 }
 
 /** Whether the target has answered, and the answer may be the right one. */
@@ -78,7 +82,6 @@ const REFUSED: Readonly<Record<string, Verdict>> = {
   NODE_FULL: 'full',
   QUEUE_FULL: 'full',
   NODE_DRAINING: 'draining',
-  ASK_UNKNOWN: 'silent',
 }
 
 const BY_REASON: Readonly<Partial<Record<AskFailureReason, Verdict>>> = {

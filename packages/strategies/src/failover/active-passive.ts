@@ -15,7 +15,7 @@ import {
 } from '@troupe/core'
 import { relay } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
-import type { AnyProtocol } from '../relay.ts'
+import { type AnyProtocol, refuse } from '../relay.ts'
 
 export interface ActivePassiveOptions<P> {
   readonly lease: Ref<Lease>
@@ -113,7 +113,7 @@ class Candidate {
       unhandled: (name) => {
         const inTime = this.#ctx.clock.now() < this.#validUntilMs
         if (this.#service === null || !inTime || name.startsWith('$'))
-          return this.#ctx.replyError(new NotActiveError(this.#options.owner))
+          return refuse(this.#ctx, name, new NotActiveError(this.#options.owner))
         return relay(this.#ctx, this.#service)
       },
     }

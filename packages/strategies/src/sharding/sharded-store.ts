@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref } from '@troupe/core'
-import { relay } from '@troupe/core/hooks/internal'
+import { asRouter, relay } from '@troupe/core/hooks/internal'
 import { checkKey } from '../check-key.ts'
 import { answerLater, orRefuse } from '../relay.ts'
 import { ownerIn, refsOf } from './sharded.ts'
@@ -25,7 +25,7 @@ export function shardedStore(
 ): Actor<KeyValue<unknown>> {
   const refs = refsOf('shardedStore', strategy?.shards, shards)
   const refOf = (key: string): Ref<KeyValue<unknown>> => ownerIn('shardedStore', refs, strategy.owner(key))
-  return actor(
+  const router = actor(
     KeyValue,
     (ctx) => ({
       get: (key) => orRefuse(ctx, 'get', () => relay(ctx, refOf(key))),
@@ -35,6 +35,7 @@ export function shardedStore(
     }),
     { supervise: alwaysResume },
   )
+  return asRouter(router)
 }
 
 /** Returns the remaining time of the present request, as an option for further asks. */

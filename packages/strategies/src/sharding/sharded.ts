@@ -1,5 +1,5 @@
 import { type Actor, type AnyRef, actor, alwaysResume, InvalidOptionError, type Protocol, type Ref } from '@troupe/core'
-import { relay, withReads } from '@troupe/core/hooks/internal'
+import { asRouter, relay, withReads } from '@troupe/core/hooks/internal'
 import { ActorRef, is, onlyReads, requireOptions } from '@troupe/core/internal'
 import { orRefuse } from '../relay.ts'
 import type { ShardingStrategy } from './strategy.ts'
@@ -65,7 +65,7 @@ export function sharded(protocol: Protocol<object>, options: ShardedOptions<obje
     { supervise: alwaysResume },
   )
   const reads = [...keys.keys()].filter((name) => [...refs.values()].every((ref) => onlyReads(ref, name)))
-  return withReads(router, reads)
+  return withReads(asRouter(router), reads)
 }
 
 const STRING_KEY = 'a string; convert a number with String(id), and pad it with zeros for ranges'

@@ -1,4 +1,4 @@
-import { isInstance, isOverloaded, read, toError } from '../../errors.ts'
+import { isInstance, isOverloaded, ReplyError, read, TroupeError, toError } from '../../errors.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import { AskError } from './ask.ts'
 import type { AbandonReason, Origin } from './origin.ts'
@@ -17,6 +17,7 @@ const CAUSE: unique symbol = Symbol.for('troupe.relayed')
  */
 export function relayed<E>(error: E, cause?: Error): E {
   if (isInstance(error, Error)) Reflect.deleteProperty(error, NO_HANDLER_RAN)
+  if (isInstance(error, AskError) && error.outcome === 'failed') markHandlerRan(error)
   return relayedByRouter(error, cause)
 }
 
@@ -41,12 +42,29 @@ export function hasRunNoHandler(error: AskError): boolean {
   return NO_HANDLER_RAN in error
 }
 
+/** The same in all copies. */
+const HANDLER_RAN: unique symbol = Symbol.for('troupe.handlerRan')
+
+export function markHandlerRan(error: AskError): void {
+  Reflect.defineProperty(error, HANDLER_RAN, { configurable: true, value: true })
+}
+
+/**
+ * Whether a `failed` ask is known to have reached a handler of the user. Its code alone does not show that: a handler may have acted,
+ * and then forwarded the ask to a full `node`, or refused it with the same code.
+ */
+export function hasRunHandler(error: AskError): boolean {
+  return HANDLER_RAN in error
+}
+
 export function isRelayed(error: Error): boolean {
   return CAUSE in error
 }
 
 /** Answers whoever stands behind `origin` with an error that the actor has chosen. */
 export function refuse(origin: Origin, error: unknown): void {
+  // A router refuses with an error that it has made itself, or relays a whole ask.
+  if (!isInstance(error, TroupeError) || isInstance(error, ReplyError)) origin.markHandled?.()
   if (!isInstance(error, AskError)) origin.fail(toError(error), 'refused')
   else if (CAUSE in error) handOn(origin, error, error[CAUSE] as Error)
   else if (error.outcome === 'unknown') handOn(origin, error, error)
@@ -80,6 +98,7 @@ export function handOn(origin: Origin, error: AskError, why?: Error): void {
   const { outcome, reason } = error
   const cause = isOverloaded(error.cause) ? (error.cause as Error) : why
   if (hasRunNoHandler(error)) origin.markHandlerMissing?.()
+  if (hasRunHandler(error)) origin.markHandled?.()
   if (outcome === 'failed') origin.fail(toError(error.cause), reason === 'handler' ? 'handler' : 'refused')
   // The actor in between has been asked: with the time over, nobody knows what came of it.
   else if (outcome === 'not-sent' && !OF_ASKERS.has(reason)) origin.undelivered(reason as DeadLetterReason, cause)

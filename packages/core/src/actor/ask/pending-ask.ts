@@ -14,7 +14,7 @@ import {
   IN_PLACE_OF,
   UNDELIVERED,
 } from './ask.ts'
-import { endedWithAsker, markNoHandlerRan } from './ask-failure.ts'
+import { endedWithAsker, markHandlerRan, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
 import { type AbandonReason, askIn, type Origin } from './origin.ts'
 
@@ -427,6 +427,7 @@ export class PendingAsk implements Origin, LazyTimeout {
       const error = new AskError(this.#target.describe?.() ?? target, this.asked, outcome, reason, detail, options)
       Object.assign(error, { target })
       if ((this.#state & (HANDLED | HANDLER_MISSING)) === HANDLER_MISSING) markNoHandlerRan(error)
+      if (outcome === 'failed' && (this.#state & HANDLED) !== 0) markHandlerRan(error)
       return isAskers ? endedWithAsker(error) : error
     })
   }

@@ -33,6 +33,8 @@ export class Life {
   restartedMs: number | undefined = undefined
   restarts = 0
   ending: Ending | null = null
+  /** Whether the end of the incarnation has to wait. Null except for routers: see `finishBeforeStop`. */
+  delaysStop: ((isDrain: boolean) => boolean) | null = null
   /** Null unless an async setup is pending. */
   setup: PendingSetup | null = null
   /** The error of the latest setup that has ended. The end of an incarnation with handlers clears it. */

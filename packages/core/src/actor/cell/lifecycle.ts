@@ -62,6 +62,16 @@ function post(cell: Cell, signal: Signal): void {
 
 /** Stops gracefully within `stopTimeoutMs`: waits for the current handler, stops the children, and runs the cleanups. */
 export function stop(cell: Cell): void {
+  if (cell.actor.isRouter !== true || cell.queued === 0 || cell.isEnding) return void stopNow(cell)
+  // The timer is for a router that is suspended, or whose setup fails.
+  const limit = cell.host.timers.after(timeToStopMs(cell), () => stopNow(cell))
+  afterQueued(cell, () => {
+    limit.cancel()
+    stopNow(cell)
+  })
+}
+
+function stopNow(cell: Cell): void {
   const { ending } = cell
   if (ending?.draining === true) {
     // The remaining children stop without draining too.
@@ -82,7 +92,7 @@ export function stopItself(cell: Cell): void {
 
 /** Handles all that is queued by now, then stops. */
 export function drainAndStop(cell: Cell): void {
-  drain(cell, stop)
+  drain(cell, stopNow)
 }
 
 export function drainAndStopItself(cell: Cell): void {
@@ -223,7 +233,7 @@ function step(cell: Cell): void {
   if (ending === null || ending.phase !== WINDING) return
   // A setup or a handler that stops its own actor becomes pending only after `windOn`.
   if (cell.isSettingUp || cell.busy) limitEnding(cell, ending)
-  if (cell.busy) return
+  if (cell.busy || isDelayed(cell, ending)) return
   const child = nextToEnd(cell)
   if (child !== null) {
     // It stays listed until it is gone: its end brings the next signal.
@@ -238,6 +248,13 @@ function step(cell: Cell): void {
   limitEnding(cell, ending)
   // Ignore cleanups that finish after their timeout: their incarnation has ended.
   void cleaning.then(() => incarnation === cell.incarnation && post(cell, 'cleaned-up'))
+}
+
+function isDelayed(cell: Cell, ending: Ending): boolean {
+  const delaysStop = cell.life?.delaysStop ?? null
+  if (delaysStop === null) return false
+  limitEnding(cell, ending)
+  return delaysStop(ending.draining)
 }
 
 function cleanedUp(cell: Cell): void {

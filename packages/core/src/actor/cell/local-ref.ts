@@ -127,8 +127,10 @@ export class LocalRef<P> extends ActorRef<P> {
       asked.begun = false
     }
     // Callers of `deliver` cannot handle a rejected message.
-    if (!target.enqueue(headOf(name, origin), payload))
+    if (!target.enqueue(headOf(name, origin), payload)) {
       target.host.undelivered('mailbox-full', this.path, name, payload, origin)
+      target.host.forwardRejected(this.path, name)
+    }
     if (asked !== null && asked.at?.newestAsk != null) target.host.waits?.asked(asked)
   }
 

@@ -91,8 +91,10 @@ function enqueuePassed(cell: Cell, head: Head, payload: unknown, isTell: boolean
   waiting.mailbox ??= new UnboundedMailbox()
   const { mailbox } = waiting
   const { interleavedNames } = cell
+  if (isTell && waiting.rejectsTell?.(nameOf(head)) === true) return notQueued(cell, 'rejected', true, head, payload)
   waiting.slots?.arrived(originOf(head))
-  if (hooks === null && interleavedNames === null && waiting.slots === null) waiting.plainMailbox = mailbox
+  if (hooks === null && interleavedNames === null && waiting.slots === null && waiting.rejectsTell === null)
+    waiting.plainMailbox = mailbox
   if (interleavedNames?.has(nameOf(head)) === true && interleaving.enqueue(cell, waiting, mailbox, head, payload))
     return true
   return pushInto(cell, mailbox, waiting, head, payload, isTell)

@@ -124,6 +124,7 @@ export function scheduleVisit(cell: Cell): void {
   // An idle actor must not keep the last payload.
   waiting.mailbox?.forget()
   if (cell.host.queuesOnly || cell.actor.isUrgent === true || waiting.offers !== null || waiting.slots !== null) return
+  if (waiting.rejectsTell !== null) return
   if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) cell.mode &= ~(QUEUED | DISTURBED)
 }
 

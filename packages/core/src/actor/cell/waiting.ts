@@ -56,6 +56,8 @@ export class Waiting {
   /** Offers that wait for room in the mailbox. */
   offers: OfferLine | null = null
   outlet: Outlet | null = null
+  /** Null unless a router's own queue is full: see `rejectTells`. */
+  rejectsTell: ((name: string) => boolean) | null = null
   /** Counts the visits that have found a message, and the progress of the outlet. */
   taken = 0
   /** Null without `maxInFlight`. */
@@ -69,8 +71,8 @@ export class Waiting {
 }
 
 /** Whether an offer has to wait. */
-export function isFull({ mailbox, outlet }: Waiting): boolean {
-  return mailbox?.full === true || outlet?.isFull === true
+export function isFull({ mailbox, outlet, rejectsTell }: Waiting): boolean {
+  return mailbox?.full === true || outlet?.isFull === true || rejectsTell !== null
 }
 
 /** Messages in all queues. */

@@ -125,6 +125,8 @@ const REPLIED = 2
 const DECLINED = 4
 /** See `hasRunNoHandler`. */
 const NO_HANDLER_RAN = 8
+/** See `hasRunHandler`. */
+const HANDLER_RAN = 16
 
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
 const MAX_TEXT = 16 * 1024
@@ -245,7 +247,9 @@ export class RemoteReply implements Origin, Question {
     this.waitLimit?.cancel()
     this.#explanation?.cancel()
     this.#answered = true
-    this.route.fail(this.#correlation, reason, error, this, this.#hasRunNoHandler ? NO_HANDLER_RAN : 0)
+    const isHandlersRefusal = reason === 'refused' && this.#isHandled
+    const marks = (this.#hasRunNoHandler ? NO_HANDLER_RAN : 0) | (isHandlersRefusal ? HANDLER_RAN : 0)
+    this.route.fail(this.#correlation, reason, error, this, marks)
   }
 }
 
@@ -288,6 +292,7 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   const cause = new ReplyError(message, causeName, causeCode, options, (flags & RETRYABLE) !== 0)
   if ((flags & REPLIED) !== 0) markReplied(cause)
   if ((flags & DECLINED) !== 0) markDeclined(cause)
+  if ((flags & HANDLER_RAN) !== 0) origin.markHandled?.()
   if (reason === 'refused') return void origin.fail(cause, reason)
   // The failure of another ask, which the actor made for this one.
   const behind = causeName === '' ? undefined : cause

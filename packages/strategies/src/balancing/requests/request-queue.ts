@@ -1,20 +1,24 @@
-import type { Context, TroupeError } from '@troupe/core'
-import { checkOptions, defined, is, warnLimited } from '@troupe/core/internal'
-import { rejectedTell } from '../../relay.ts'
+import type { Context, DeadLetterReason, TroupeError } from '@troupe/core'
+import { checkOptions, defined, is } from '@troupe/core/internal'
+import { dropTell } from '../../relay.ts'
 import { QueueClosedError, QueueFullError, QueueTimeoutError } from '../errors.ts'
 import type { Limits } from '../resilience/limits.ts'
+import type { Member } from '../targets/member.ts'
+import type { TargetSet } from '../targets/target-set.ts'
+import { payloadSize } from './payload-size.ts'
 import { PriorityQueue } from './priority-queue.ts'
 import { QueueAdmission } from './queue-admission.ts'
 import type { Request } from './request.ts'
+import { TellBudget } from './tell-budget.ts'
 
-/** How requests wait while no target is available. The option `limits` bounds how many may wait. */
+/** How requests wait while no target is available. The option `limits` bounds how many asks may wait. */
 export interface QueueOptions {
   /**
-   * How long a request may wait, in ms; never beyond its own deadline. Default 2,000, or the asker's timeout less 3,000,
-   * whichever is longer.
+   * How long an ask may wait, in ms; never beyond its own deadline. Default 2,000, or the asker's timeout less 3,000,
+   * whichever is longer. A tell waits only so long while the balancer has no target, and otherwise without a limit.
    */
   readonly timeoutMs?: number
-  /** Sum of the payloads that wait, in bytes, roughly; more are refused with QUEUE_FULL. Default 64 MiB. */
+  /** Sum of the payloads of the asks that wait, in bytes, roughly; more are refused with QUEUE_FULL. Default 64 MiB. */
   readonly maxBytes?: number
   /**
    * While the queue does not get empty any more, shortens the waits and serves the newest request first. Default false.
@@ -47,14 +51,22 @@ export interface ExpiryTimer {
   $expire: (request: Request) => void
 }
 
-/** Holds requests until a target is available, and rejects those that cannot wait: full, expired, or closed. */
+/**
+ * Holds requests until a target is available, and rejects those that cannot wait: full, expired, or closed. The requests for one owner
+ * do not hold up the others: each owner has a lane, and may use its equal share of a limit that is reached.
+ */
 export class RequestQueue {
   readonly #ctx: Context<ExpiryTimer>
   readonly #settings: QueueSettings
   readonly #limits: Limits
+  readonly #targets: Pick<TargetSet, 'size'>
+  readonly #tells: TellBudget
   readonly #shedding: Shedding | null
   readonly #admission: QueueAdmission
   readonly #queue = new PriorityQueue<Request>()
+  #askBytes = 0
+  /** Whether the balancer has no target that a tell could wait for. */
+  #isOutage = false
   /** No request has waited since the last one was served. A queue emptied by timeouts is as overloaded as before. */
   #isAtRest = true
   /** Requests since the start that found the queue full. */
@@ -63,8 +75,10 @@ export class RequestQueue {
   expired = 0
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
-  constructor(ctx: Context<ExpiryTimer>, options: QueueOptions, limits: Limits) {
+  constructor(ctx: Context<ExpiryTimer>, options: QueueOptions, limits: Limits, targets: Pick<TargetSet, 'size'>) {
     this.#ctx = ctx
+    this.#targets = targets
+    this.#tells = new TellBudget(ctx)
     this.#settings = queueSettings(options)
     this.#limits = limits
     this.#admission = new QueueAdmission(ctx)
@@ -79,38 +93,68 @@ export class RequestQueue {
     return this.#queue.sizeBytes
   }
 
-  /** Whether a new request may be sent at once: its priority has room, and no request that could be sent waits. */
-  mayPass(priority: number): boolean {
-    if (!this.#limits.admits('inFlight', priority)) return false
-    return this.#queue.size === 0 || !this.#queue.some((other) => this.#limits.hasRoom('inFlight', other))
+  /** Whether a new request may be sent at once: its priority has room, and no request that could be sent in its place waits. */
+  mayPass({ priority, owner }: Request): boolean {
+    if (!this.#limits.hasRoom('inFlight', priority) && !this.#hasOwnRoom(owner)) {
+      this.#limits.overflows.inFlight++
+      return false
+    }
+    return this.size === 0 || !this.#queue.some((other, its) => its === owner && this.#mayBeSent(other, owner))
+  }
+
+  #mayBeSent(priority: number, owner: Member | null): boolean {
+    return this.#limits.hasRoom('inFlight', priority) || this.#hasOwnRoom(owner)
+  }
+
+  #hasOwnRoom(owner: Member | null): boolean {
+    return owner !== null && this.#isWithinShare(owner.openAsks + 1, this.#limits.limitOf('inFlight'))
+  }
+
+  #isWithinShare(used: number, limit: number): boolean {
+    return used * this.#targets.size <= limit
+  }
+
+  /** Whether a request waits for an owner for which `test` is true. */
+  waitsFor(test: (owner: Member | null) => boolean): boolean {
+    return this.#queue.some((_, owner) => test(owner))
   }
 
   /** Whether {@link enter} would accept a request. */
   hasRoom(request: Request): boolean {
     request.sizeBytes = payloadSize(request.payload)
-    return this.#limits.hasRoom('pending', request.priority) && !this.#isTooLarge(request)
+    return request.reply === null || !(this.#isTooMany(request) || this.#isTooLarge(request))
   }
 
-  #isTooLarge({ sizeBytes }: Request): boolean {
-    return this.#queue.sizeBytes + sizeBytes > this.#settings.maxBytes
+  #isTooMany(ask: Request): boolean {
+    if (this.#limits.hasRoom('pending', ask.priority)) return false
+    return ask.owner === null || !this.#isWithinShare(this.#queue.beside(ask).size + 1, this.#limits.limitOf('pending'))
   }
 
-  /** Queues a new request, or refuses it when the queue is full. @param targets their number, for the message */
-  enter(request: Request, targets: number): void {
-    const { path } = this.#ctx.self
-    if (!this.#limits.admits('pending', request.priority)) {
-      this.#refuse(request, new QueueFullError(path, `${this.#limits.limitOf('pending')} requests`, targets))
-    } else if (this.#isTooLarge(request)) {
-      this.#refuse(request, new QueueFullError(path, `${this.#queue.sizeBytes} bytes of requests`, targets))
-    } else {
-      if (request.reply !== null) this.#admission.enter(request)
+  #isTooLarge(ask: Request): boolean {
+    const { maxBytes } = this.#settings
+    if (this.#askBytes + ask.sizeBytes <= maxBytes) return false
+    return ask.owner === null || !this.#isWithinShare(this.#queue.beside(ask).sizeBytes + ask.sizeBytes, maxBytes)
+  }
+
+  /** Queues a new request, or refuses an ask when the queue is full. */
+  enter(request: Request): void {
+    if (request.reply === null) {
+      request.isBudgeted = true
+      this.#tells.take(request.sizeBytes)
+      this.add(request)
+    } else if (this.#isTooMany(request)) {
+      this.#limits.overflows.pending++
+      this.#refuse(request, `${this.#limits.limitOf('pending')} requests`)
+    } else if (this.#isTooLarge(request)) this.#refuse(request, `${this.#askBytes} bytes of requests`)
+    else {
+      this.#admission.enter(request)
       this.add(request)
     }
   }
 
-  #refuse(request: Request, error: QueueFullError): void {
+  #refuse(ask: Request, held: string): void {
     this.refused++
-    this.dismiss(request, error)
+    this.dismiss(ask, new QueueFullError(this.#ctx.self.path, held, this.#targets.size), 'mailbox-full')
   }
 
   /** Queues a request, full or not: one that was accepted before gets its old place. */
@@ -118,26 +162,55 @@ export class RequestQueue {
     const nowMs = this.#ctx.clock.now()
     if (this.#isAtRest) this.#shedding?.rest(nowMs)
     this.#isAtRest = false
-    const leftMs = request.dueMs - nowMs
-    const waitMs = Math.min(this.#waitMs(nowMs, leftMs), leftMs)
     request.waitsSinceMs = nowMs
-    request.expiry = this.#ctx.after(waitMs, '$expire', request)
-    this.#limits.enter('pending', request.priority)
+    this.#limitWait(request, nowMs)
+    if (request.reply !== null) {
+      this.#limits.enter('pending', request.priority)
+      this.#askBytes += request.sizeBytes
+    }
     this.#queue.add(request)
   }
 
-  /** Removes the next request to be served; null when none may be sent. */
-  take(): Request | null {
-    for (let request = this.#next(); request !== null; request = this.#next()) {
-      if (request.doubt !== null || this.#admission.admit(request, this.size)) return request
+  #limitWait(request: Request, nowMs: number): void {
+    request.expiry?.cancel()
+    if (request.reply === null && !this.#isOutage) return
+    const leftMs = request.dueMs - nowMs
+    request.expiry = this.#ctx.after(Math.min(this.#waitMs(nowMs, leftMs), leftMs), '$expire', request)
+  }
+
+  /** Starts or ends the time limit of tells. */
+  setOutage(isOutage: boolean): void {
+    if (isOutage === this.#isOutage) return
+    this.#isOutage = isOutage
+    const nowMs = this.#ctx.clock.now()
+    this.#queue.update((request) => {
+      if (request.reply === null) this.#limitWait(request, nowMs)
+    })
+  }
+
+  /** Moves each request to the lane of its present owner. */
+  reassign(ownerOf: (request: Request) => Member | null): void {
+    this.#queue.update((request) => {
+      request.owner = ownerOf(request)
+    })
+  }
+
+  /** Removes the next request to be served; null when none may be sent. @param isAvailable whether an owner's requests may be sent */
+  take(isAvailable: (owner: Member | null) => boolean): Request | null {
+    for (let request = this.#next(isAvailable); request !== null; request = this.#next(isAvailable)) {
+      const behind = request.owner === null ? this.size : this.#queue.beside(request).size
+      if (request.doubt !== null || this.#admission.admit(request, behind)) return request
       this.expired++
     }
     return null
   }
 
-  #next(): Request | null {
+  #next(isAvailable: (owner: Member | null) => boolean): Request | null {
     const isOverloaded = this.#shedding?.isOverloaded(this.#ctx.clock.now()) ?? false
-    const request = this.#queue.take(isOverloaded, (priority) => this.#limits.hasRoom('inFlight', priority))
+    const request = this.#queue.take(
+      isOverloaded,
+      (priority, owner) => this.#mayBeSent(priority, owner) && isAvailable(owner),
+    )
     if (request !== null) this.#left(request)
     if (this.size === 0) this.#isAtRest = true
     return request
@@ -145,7 +218,14 @@ export class RequestQueue {
 
   #left(request: Request): void {
     request.expiry?.cancel()
+    if (request.reply === null) return
     this.#limits.leave('pending', request.priority)
+    this.#askBytes -= request.sizeBytes
+  }
+
+  /** A request that was taken does not return. Only then does a tell free its budget, because that admits further ones. */
+  release({ isBudgeted, sizeBytes }: Request): void {
+    if (isBudgeted) this.#tells.release(sizeBytes)
   }
 
   /** The queue is not overloaded: no request has to wait, or no target can be reached. */
@@ -161,44 +241,48 @@ export class RequestQueue {
   }
 
   /** Rejects a request that has waited for as long as it may. */
-  expire(request: Request, targets: number): void {
+  expire(request: Request): void {
     if (!this.#queue.remove(request)) return
     this.#left(request)
     this.#admission.expired(request, this.#ctx.clock.now() - request.waitsSinceMs)
-    this.#timedOut(request, targets)
+    this.#timedOut(request)
   }
 
   /** While the queue is overloaded, rejects all that have waited longer than is allowed now. */
-  shed(targets: number): void {
+  shed(): void {
     const nowMs = this.#ctx.clock.now()
     if (this.#shedding === null || !this.#shedding.isOverloaded(nowMs)) return
     const sinceMs = nowMs - this.#shedding.waitMs
     for (const request of this.#queue.takeLate(({ waitsSinceMs }) => waitsSinceMs < sinceMs)) {
       this.#left(request)
-      this.#timedOut(request, targets)
+      this.#timedOut(request)
     }
   }
 
-  #timedOut(request: Request, targets: number): void {
+  #timedOut(request: Request): void {
     this.expired++
     const waitedMs = this.#ctx.clock.now() - request.waitsSinceMs
-    this.dismiss(request, new QueueTimeoutError(this.#ctx.self.path, waitedMs, targets))
+    this.dismiss(request, new QueueTimeoutError(this.#ctx.self.path, waitedMs, this.#targets.size), 'rejected')
   }
 
   /** Rejects all that wait: the balancer ends. */
   close(): void {
-    for (const request of this.#queue.takeLate(() => true)) this.rejectClosed(request)
+    for (const request of this.#queue.takeLate(() => true)) {
+      this.#left(request)
+      this.rejectClosed(request)
+    }
   }
 
   /** Rejects a request that would have to wait although the balancer ends. */
   rejectClosed(request: Request): void {
-    this.dismiss(request, new QueueClosedError(this.#ctx.self.path))
+    this.dismiss(request, new QueueClosedError(this.#ctx.self.path), 'stopped')
   }
 
-  /** Answers a request with an error. A tell has no asker, so it is logged. */
-  dismiss({ name, reply, doubt }: Request, error: TroupeError): void {
-    if (reply === null) warnLimited(this.#ctx, rejectedTell(name), error, 'rejected')
-    reply?.reject(doubt ?? error)
+  /** Answers an ask with an error, or reports a tell. */
+  dismiss(request: Request, error: TroupeError, reason: DeadLetterReason): void {
+    this.release(request)
+    if (request.reply === null) dropTell(this.#ctx, request, reason, error)
+    else request.reply.reject(request.doubt ?? error)
   }
 }
 
@@ -242,47 +326,4 @@ export class Shedding {
   isOverloaded(nowMs: number): boolean {
     return nowMs - this.#emptyMs > this.#afterMs
   }
-}
-
-/** Maximum of values that are counted of a payload. */
-const MAX_VALUES = 1_000
-/** Bytes that an object costs besides its content. */
-const OBJECT_BYTES = 32
-
-/**
- * About how many bytes a payload holds. A number counts 8, a string 2 for each character, a byte array its length,
- * an object the sum of its first 1,000 values. O(values counted).
- */
-export function payloadSize(payload: unknown): number {
-  let sizeBytes = 0
-  const left: unknown[] = [payload]
-  for (let seen = 0; left.length > 0 && seen < MAX_VALUES; seen++) {
-    const value = left.pop()
-    if (typeof value === 'string') sizeBytes += 2 * value.length
-    else if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) sizeBytes += value.byteLength
-    else if (typeof value === 'object' && value !== null) sizeBytes += OBJECT_BYTES + pushContent(value, left)
-    else sizeBytes += 8
-  }
-  return sizeBytes
-}
-
-/** @returns bytes of the keys */
-function pushContent(value: object, left: unknown[]): number {
-  const most = left.length + MAX_VALUES
-  if (value instanceof Map || value instanceof Set || Array.isArray(value)) {
-    for (const item of value) {
-      if (left.length >= most) break
-      if (value instanceof Map) left.push(...(item as [unknown, unknown]))
-      else left.push(item)
-    }
-    return 0
-  }
-  let sizeBytes = 0
-  for (const key in value) {
-    if (left.length >= most) break
-    if (!Object.hasOwn(value, key)) continue
-    sizeBytes += 2 * key.length
-    left.push((value as Readonly<Record<string, unknown>>)[key])
-  }
-  return sizeBytes
 }

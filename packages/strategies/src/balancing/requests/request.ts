@@ -19,7 +19,7 @@ type Accepted = Pick<
 >
 
 /** A request that a balancer has accepted, until it is answered. */
-export class Request implements Queued, QueuedRequest {
+export class Request implements Queued<Member | null>, QueuedRequest {
   readonly sequence: number
   readonly name: string
   readonly payload: unknown
@@ -34,6 +34,10 @@ export class Request implements Queued, QueuedRequest {
   readonly idempotent: boolean
   readonly context: RequestContext
   sizeBytes = 0
+  /** It is a tell that has had to wait, and counts towards the budget of those. */
+  isBudgeted = false
+  /** The only target that may get it, because of its key; null if any target may. */
+  owner: Member | null = null
   /** While it is queued: since when, in monotonic ms, and the timer that ends its wait. */
   waitsSinceMs = 0
   expiry: Cancellable | null = null

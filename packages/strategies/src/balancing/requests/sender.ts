@@ -1,5 +1,13 @@
-import { type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
-import { relayedByRouter, waitingFor } from '@troupe/core/hooks/internal'
+import { AskError, type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
+import {
+  type Backlog,
+  finishBeforeStop,
+  hasRoomFor,
+  isStopping,
+  relayedByRouter,
+  tryTell,
+  waitingFor,
+} from '@troupe/core/hooks/internal'
 import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
 import { passOn } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
@@ -11,6 +19,7 @@ import type { Member } from '../targets/member.ts'
 import { Selection } from '../targets/selection.ts'
 import type { TargetSet } from '../targets/target-set.ts'
 import { isAnswer, isSeen, type Verdict } from '../verdict.ts'
+import { payloadSize } from './payload-size.ts'
 import { NOTHING, type Request } from './request.ts'
 import { type ExpiryTimer, RequestQueue } from './request-queue.ts'
 
@@ -28,7 +37,7 @@ export interface SenderMessages extends ExpiryTimer {
  * `Selection` lets the strategy pick a target, and `Chooser` asks that target. The outcome goes to the caller, the strategy and the
  * target's statistics in `TargetSet`. Repeated failures eject the target.
  */
-export class Sender {
+export class Sender implements Backlog {
   readonly queue: RequestQueue
   readonly chooser: Chooser<Member>
   readonly #ctx: Context<SenderMessages>
@@ -36,6 +45,10 @@ export class Sender {
   readonly #selection: Selection
   readonly #health: Health
   readonly #parts: BalancerParts
+  readonly #becameIdle: () => void
+  /** The version of the targets for which queued requests have their owners. */
+  #version = -1
+  #isClosed = false
   /** Requests sent to a second target while the first one still had them, since the start. */
   hedges = 0
 
@@ -52,17 +65,17 @@ export class Sender {
     this.chooser = new Chooser(strategy, ctx.clock, targets)
     this.#selection = new Selection(targets, this.chooser, parts.slowStart, parts.affinity)
     this.#health = new Health(targets, parts.outliers, awayTimeoutMs)
-    this.queue = new RequestQueue(ctx, queue, parts.limits)
+    this.queue = new RequestQueue(ctx, queue, parts.limits, targets)
+    this.#becameIdle = finishBeforeStop(ctx.self, this)
   }
 
   /** Sends a new request to a target, or queues it. */
   accept(request: Request, nowMs: number): void {
-    // A queued request that could be sent goes first.
-    const target = this.queue.mayPass(request.priority) ? this.#choose(request, nowMs) : undefined
+    this.#followTargets(nowMs)
+    const target = this.#choose(request, nowMs, true)
     if (target === null) return
-    if (target !== undefined) {
-      this.queue.rest()
-      this.#send(target, request, nowMs)
+    if (target !== undefined && this.#send(target, request, nowMs)) {
+      if (request.owner === null || this.queue.size === 0) this.queue.rest()
       this.probe(nowMs)
       return
     }
@@ -71,58 +84,103 @@ export class Sender {
       return void this.accept(request, nowMs)
     }
     this.#restWithoutTargets(nowMs)
-    this.queue.shed(this.#targets.size)
-    this.queue.enter(request, this.#targets.size)
-    this.#wakeInTime(nowMs)
+    this.queue.shed()
+    this.queue.enter(request)
+    // A target has rejected the tell, and another one may have room.
+    if (target !== undefined) this.sendQueued()
+    else this.#wakeInTime(nowMs)
   }
 
-  /** Sends queued requests, in order, for as long as a target is available. */
+  /** Sends queued requests, in order, for as long as their targets are available. */
   sendQueued(): void {
     if (this.queue.size === 0) return
     const nowMs = this.#ctx.clock.now()
-    while (this.#targets.available(nowMs).length > 0) {
-      const request = this.queue.take()
-      if (request === null) break
-      const target = this.#choose(request, nowMs)
-      if (target === null) continue
+    this.#followTargets(nowMs)
+    // The first request without an owner may have to wait although a target is available.
+    let isFirstWaiting = false
+    const isAvailable = (owner: Member | null): boolean =>
+      owner === null
+        ? !isFirstWaiting && this.#targets.available(nowMs).length > 0
+        : this.#targets.takesOwn(owner, nowMs)
+    for (let request = this.queue.take(isAvailable); request !== null; request = this.queue.take(isAvailable)) {
+      const target = this.#choose(request, nowMs, false)
       if (target === undefined) {
+        isFirstWaiting ||= request.owner === null
         this.queue.add(request)
-        break
-      }
-      request.context(() => this.#send(target, request, nowMs))
-      this.probe(nowMs)
+      } else if (target !== null) this.#sendTaken(target, request, nowMs)
     }
     this.#wakeInTime(nowMs)
   }
 
-  /** @returns undefined when the request has to wait; null when the strategy failed, which rejects the request */
-  #choose(request: Request, nowMs: number): Member | null | undefined {
+  #sendTaken(target: Member, request: Request, nowMs: number): void {
+    request.context(() => {
+      if (this.#send(target, request, nowMs)) this.queue.release(request)
+      else this.queue.add(request)
+    })
+    this.probe(nowMs)
+  }
+
+  /**
+   * @param isNew whether queued requests go first
+   * @returns undefined when the request has to wait; null when the strategy failed, which rejects the request
+   */
+  #choose(request: Request, nowMs: number, isNew: boolean): Member | null | undefined {
     try {
-      return this.#selection.next(request, nowMs)
+      request.owner = this.#selection.ownerOf(request.key, nowMs)
+      return isNew && !this.queue.mayPass(request) ? undefined : this.#selection.next(request, nowMs)
     } catch (error) {
-      this.queue.dismiss(request, error as StrategyFailedError)
+      this.queue.dismiss(request, error as StrategyFailedError, 'rejected')
+      return null
+    }
+  }
+
+  /** Updates the queue after targets have joined or left. */
+  #followTargets(nowMs: number): void {
+    if (this.#version === this.#targets.version) return
+    this.#version = this.#targets.version
+    if (this.#isByKey) this.queue.reassign((request) => this.#ownerOf(request, nowMs))
+  }
+
+  /** If the strategy fails, the request gets no owner, and is rejected when it is taken. */
+  #ownerOf({ key }: Request, nowMs: number): Member | null {
+    try {
+      return this.#selection.ownerOf(key, nowMs)
+    } catch {
       return null
     }
   }
 
   /** While no target can be reached queued requests stay: that is an outage, not overload. */
   #restWithoutTargets(nowMs: number): void {
-    const isServed = [...this.#targets.all].some(({ capacity, draining }) => !draining && !capacity.isAway(nowMs))
-    if (!isServed) this.queue.rest()
+    if (!this.#targets.all.some(({ capacity, draining }) => !draining && !capacity.isAway(nowMs))) this.queue.rest()
   }
 
   /** Some targets become available by the passage of time, without a message. */
   #wakeInTime(nowMs: number): void {
     if (this.queue.size === 0) return
+    this.queue.setOutage(this.#targets.all.every(({ draining }) => draining))
     this.#targets.available(nowMs)
     const { changesAtMs } = this.#targets
     if (changesAtMs < Number.POSITIVE_INFINITY) this.#ctx.timer('retry').after(changesAtMs - nowMs, '$retry')
   }
 
-  /** Call it in the context of the request. */
-  #send(target: Member, request: Request, nowMs: number): void {
-    if (request.reply === null) passOn(this.#ctx, target.ref, request.name, request.payload, request.caller)
-    else this.#sendAsk(target, request, nowMs)
+  /** Call it in the context of the request. @returns false for a tell that has to wait, because its target is full */
+  #send(target: Member, request: Request, nowMs: number): boolean {
+    if (request.reply !== null) this.#sendAsk(target, request, nowMs)
+    else if (!this.#tell(target, request)) {
+      target.capacity.refused(target.openAsks, nowMs)
+      this.#targets.refresh()
+      return false
+    }
+    return true
+  }
+
+  #tell({ ref }: Member, { name, payload, caller }: Request): boolean {
+    const isTaken = tryTell(ref, name, payload, caller)
+    if (isTaken !== null) return isTaken
+    if (!hasRoomFor(ref, payloadSize(payload))) return false
+    passOn(this.#ctx, ref, name, payload, caller)
+    return true
   }
 
   /** The request counts as in flight until it is answered or queued again. */
@@ -132,7 +190,8 @@ export class Sender {
     limits.enter('inFlight', request.priority)
     if (request.isRetry) limits.enter('retries', request.priority)
     this.#ask(target, request, nowMs)
-    const delayMs = request.idempotent ? (hedging?.delayMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY
+    const mayHedge = request.idempotent && request.owner === null
+    const delayMs = mayHedge ? (hedging?.delayMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY
     if (nowMs + delayMs < request.dueMs) request.hedge = this.#ctx.after(delayMs, '$hedge', request)
   }
 
@@ -194,7 +253,7 @@ export class Sender {
       request.copies = request.copies.filter((other) => other !== copy)
       if (isSeen(verdict)) request.doubt = error
       // Otherwise the other copy may still be answered.
-      if (isAnswer(verdict) || request.copies.length === 0) {
+      if ((isAnswer(verdict) && !isNotSent(error)) || request.copies.length === 0) {
         this.#endCopies(request)
         this.#retryOrReject(request, error, verdict)
       }
@@ -239,7 +298,9 @@ export class Sender {
   }
 
   #retryOrReject(request: Request, error: unknown, verdict: Verdict): void {
-    if (isAnswer(verdict) || verdict === 'failed') return void request.reply?.reject(relayed(error))
+    const isFinal = isAnswer(verdict) || verdict === 'failed'
+    // An earlier attempt may have been handled, although this one was not.
+    if (isFinal) return void request.reply?.reject(relayed(isNotSent(error) ? (request.doubt ?? error) : error))
     const inTime = this.#ctx.clock.now() < request.dueMs
     const obstacle = inTime ? this.#obstacle(request, verdict) : ''
     if (obstacle === null) this.#queueAgain(request)
@@ -271,8 +332,8 @@ export class Sender {
    * After a long wait, so does a target that is overloaded too: the request would expire in its queue.
    */
   #findSecondChoice(request: Request): boolean {
-    const { tried, key, dueMs } = request
-    if (tried.length - request.unhandledBy.length > 1 || (this.#isByKey && key !== undefined)) return false
+    const { tried, owner, dueMs } = request
+    if (tried.length - request.unhandledBy.length > 1 || owner !== null) return false
     const nowMs = this.#ctx.clock.now()
     const leftMs = dueMs - nowMs
     const hasWaited = tried.at(-1)!.lastTookMs > leftMs / 2
@@ -286,10 +347,8 @@ export class Sender {
     return slow.length < others.length
   }
 
-  /** Another target may lack the state of a key. Only an idempotent request may be handled there, as after any other failure. */
   #hasHandlerElsewhere(request: Request): boolean {
-    if (this.#isByKey && request.key !== undefined && !request.idempotent) return false
-    return this.#selection.mayHandle(request, this.#ctx.clock.now()).length > 0
+    return request.owner === null && this.#selection.mayHandle(request, this.#ctx.clock.now()).length > 0
   }
 
   get #isByKey(): boolean {
@@ -297,23 +356,26 @@ export class Sender {
   }
 
   #queueAgain(request: Request): void {
-    if (this.#ctx.signal.aborted) return void this.queue.rejectClosed(request)
+    if (this.#isClosed) return void this.queue.rejectClosed(request)
+    // Targets may have joined or left while it was in flight.
+    request.owner = this.#ownerOf(request, this.#ctx.clock.now())
     this.#restWithoutTargets(this.#ctx.clock.now())
     this.queue.add(request)
   }
 
   /** A target has one request less. */
   #freed(target: Member): void {
-    if (this.#ctx.signal.aborted) return
+    if (this.#isClosed) return
     this.#targets.removeIfDrained(target)
     this.sendQueued()
+    if (this.#targets.isIdle) this.#becameIdle()
   }
 
   /** Rejects a request that has waited for as long as it may. */
   expire(request: Request): void {
     // Room that is kept for further new targets must not cost a request.
     if (this.#targets.trustNew()) this.sendQueued()
-    this.queue.expire(request, this.#targets.size)
+    this.queue.expire(request)
   }
 
   /** Asks targets for their load, where the strategy needs it. */
@@ -321,11 +383,26 @@ export class Sender {
     this.chooser.probe(this.#targets.available(nowMs), nowMs)
   }
 
-  /** Rejects queued requests. @returns when those in flight are answered */
-  close(): void | Promise<void> {
-    this.queue.close()
-    return this.#targets.idle()
+  /** A stopping balancer gets no timers and no notices. So it polls, and waits only for targets that it can reach. */
+  isFinished(): boolean {
+    this.sendQueued()
+    const nowMs = this.#ctx.clock.now()
+    const isInService = ({ draining, isFar, capacity, ref }: Member): boolean =>
+      !draining && !isFar && !capacity.isAway(nowMs) && !isStopping(ref)
+    const mayBeServed = (owner: Member | null): boolean =>
+      owner === null ? this.#targets.all.some(isInService) : isInService(owner)
+    return this.#targets.isIdle && !this.queue.waitsFor(mayBeServed)
   }
+
+  /** Rejects queued requests. */
+  close(): void {
+    this.#isClosed = true
+    this.queue.close()
+  }
+}
+
+function isNotSent(error: unknown): boolean {
+  return error instanceof AskError && error.outcome === 'not-sent'
 }
 
 function notRetried(error: unknown, obstacle: string): unknown {

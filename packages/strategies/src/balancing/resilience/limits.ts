@@ -4,7 +4,7 @@ import { checkOptions, defined, is } from '@troupe/core/internal'
 export interface LimitOptions {
   /** Requests at targets. Further ones wait. Default 10,000. */
   readonly inFlight?: number
-  /** Requests that wait. Further ones fail with QUEUE_FULL. Default 10,000. */
+  /** Asks that wait. Further ones fail with QUEUE_FULL. Default 10,000. */
   readonly pending?: number
   /** Requests that were sent a second time although the first target may have handled them. Default 1,000. */
   readonly retries?: number

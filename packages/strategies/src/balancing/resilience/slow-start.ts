@@ -1,4 +1,3 @@
-import { hash32 } from '@troupe/core'
 import { checkOptions, defined, is, power } from '@troupe/core/internal'
 
 /** How the share of a target grows when it returns. */
@@ -19,7 +18,7 @@ const DEFAULTS = { windowMs: 60_000, aggression: 1, minShare: 0.1 } as const sat
 /**
  * Gives a target that returns a reduced share at first, because its caches and connection pools are empty. The target
  * takes part in the choice for that share of the asks, for all tells, and whenever it has less than that share of the busiest
- * target's asks. So this works with every strategy, including those without weights.
+ * target's asks. So this works with every strategy, including those without weights. It does not apply to routing by key.
  *
  * @see Envoy, "Slow start mode"
  */
@@ -46,17 +45,3 @@ export class SlowStart {
     return Math.max(minShare, power(backForMs / windowMs, 1 / aggression))
   }
 }
-
-/**
- * Maps a key to a number from 0 to below 1. The key moves to a returning target when the share of that exceeds the
- * number. So it moves once, and not back.
- */
-export function thresholdOf(key: string): number {
-  return hash32(key, SEED) / 2 ** 32
-}
-
-/**
- * Different from the seeds with which strategies hash keys. With the same one, only some keys of the target would ever
- * return to it.
- */
-const SEED = 0x51075747

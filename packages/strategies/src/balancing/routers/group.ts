@@ -9,7 +9,7 @@ import {
   type Protocol,
   type Ref,
 } from '@troupe/core'
-import { inFrontOf } from '@troupe/core/hooks/internal'
+import { asRouter, inFrontOf } from '@troupe/core/hooks/internal'
 import { requireOptions } from '@troupe/core/internal'
 import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
 import { isStrategy } from '../strategy.ts'
@@ -76,7 +76,7 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
     { supervise: alwaysResume },
   )
   const refs = 'follow' in targets ? [] : targets.map((target) => asTarget(target).ref)
-  return withRole('group', inFrontOf(refs, definition))
+  return withRole('group', asRouter(inFrontOf(refs, definition)))
 }
 
 /** @returns the protocol to follow, or null */

@@ -14,11 +14,11 @@ import {
   type Supervision,
   type Terminated,
 } from '@troupe/core'
-import { hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/hooks/internal'
+import { asRouter, hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/hooks/internal'
 import { defined, is, requireOptions } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
-import { isStrategy } from '../strategy.ts'
+import { isStrategy, tiesKeys } from '../strategy.ts'
 import { Router, type RouterControl, type RouterNotices, type RouterOptions, routerChecks } from './router.ts'
 
 /** How a pool chooses, how many routees it has, and what happens when one ends. */
@@ -32,7 +32,7 @@ export interface PoolOptions extends RouterOptions {
   readonly supervise?: Supervision
   /**
    * How long after the end of a routee it is replaced, in ms; false: never. Default 100. The new one gets the keys of the
-   * old one, and none of its queued messages.
+   * old one, and none of its queued messages. With routing by key, the next message ends this delay, so that no key moves.
    */
   readonly replaceAfterMs?: number | false
   /**
@@ -76,8 +76,7 @@ interface Inner extends PoolControl<AnyProtocol>, RouterNotices {
  * It sends nothing again: messages of a routee that ends are lost with it. Use `balancer` where that matters. With
  * `LeastConnections`, threaded routees take their messages from one queue. Otherwise the pool queues nothing.
  *
- * When the pool stops, the routees first handle the messages they have. Stopped with `drain`, these are all that were sent
- * before; otherwise messages that the pool has not forwarded yet become dead letters.
+ * When the pool stops, the routees first handle the messages that were sent before.
  *
  * @param options with `args` if the actor takes any. All routees get the same ones
  * @throws {InvalidOptionError | UnknownOptionError}
@@ -112,7 +111,7 @@ export function pool(definition: Actor<AnyProtocol, unknown>, options: PoolOptio
       }).handlers,
     { supervise: alwaysResume },
   )
-  return withRole('pool', inFrontOf([definition], router))
+  return withRole('pool', asRouter(inFrontOf([definition], router)))
 }
 
 /** A failure that escalates to the crew fails the pool with the same error. */
@@ -123,6 +122,7 @@ class Pool {
   readonly #crew: Ref<Crew>
   readonly #router: Router
   readonly #replaces: boolean
+  readonly #tiesKeys: boolean
   #size: number
 
   constructor(
@@ -134,6 +134,7 @@ class Pool {
     this.#ctx = ctx
     this.#size = settings.size
     this.#replaces = settings.replaceAfterMs !== false
+    this.#tiesKeys = tiesKeys(settings.strategy)
     const open = async (): Promise<void> => {
       for (const routee of await gate.ask('routees')) this.#join(routee)
     }
@@ -165,6 +166,7 @@ class Pool {
 
   #join({ ref, slot }: Routee): void {
     const { targets } = this.#router
+    if (targets.get(ref.id) !== undefined) return
     // The crew started it before it heard of a smaller size.
     if (targets.size >= this.#size) this.#crew.tell('resize', { size: this.#size, retire: [ref] })
     else targets.add({ ref }, String(slot))
@@ -176,16 +178,23 @@ class Pool {
     targets.drop(ref)
     this.#routeesChanged()
     if (targets.size === 0 && !this.#replaces) queue?.rejectWaiting()
+    if (this.#replaces && this.#tiesKeys) this.#router.reopen(() => this.#replaceNow())
+  }
+
+  async #replaceNow(): Promise<void> {
+    for (const routee of await this.#crew.ask('replace')) this.#join(routee)
   }
 
   #routeesChanged(): void {
     const { targets, queue } = this.#router
-    queue?.setRoutees([...targets.all].map(({ ref }) => ref))
+    queue?.setRoutees(targets.all.map(({ ref }) => ref))
   }
 
   #resize(size: number): void {
     const { targets } = this.#router
-    const retire = [...targets.all].slice(size).map(({ ref }) => ref)
+    // By slot, so that the keys of the other routees stay.
+    const bySlot = targets.all.toSorted((a, b) => Number(a.id) - Number(b.id))
+    const retire = bySlot.slice(size).map(({ ref }) => ref)
     // Removed here before they are drained there: no message can follow the ones they have.
     for (const ref of retire) targets.remove(ref)
     this.#routeesChanged()
@@ -238,6 +247,8 @@ interface CrewSettings {
 interface Crew {
   /** The present routees. The crew tells the pool of later ones. */
   routees: () => readonly Routee[]
+  /** Starts the missing routees. Answers with all routees. */
+  replace: () => readonly Routee[]
   /** The pool sends nothing to the retired ones any more. */
   resize: (to: { readonly size: number; readonly retire: readonly AnyRef[] }) => void
   /** Answers when all routees have handled the messages they have, and have ended. */
@@ -246,7 +257,6 @@ interface Crew {
 
 interface CrewMessages extends Crew {
   ended: (notice: Terminated) => void
-  replace: () => void
 }
 
 /** Messages of the crew to its pool. */
@@ -335,8 +345,9 @@ class RouteeCrew {
     else if (replaceAfterMs !== false) this.#ctx.after(replaceAfterMs, 'replace')
   }
 
-  replace(): void {
+  replace(): readonly Routee[] {
     this.#fill()
+    return this.routees()
   }
 
   /** Starts the missing routees, each in the first free slot. */

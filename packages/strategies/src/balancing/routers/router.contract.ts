@@ -81,7 +81,7 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
 
   'picks the same routees as the strategy does alone': async (t, { runtime, workers }, start) => {
     const size = 4
-    const picks = fc.array(fc.option(fc.string(), { nil: undefined }), { minLength: 1, maxLength: 30 })
+    const picks = fc.array(fc.string(), { minLength: 1, maxLength: 30 })
     const kinds: readonly (() => BalancingStrategy)[] = [() => new RoundRobin(), () => new HashBalancing()]
     await fc.assert(
       fc.property(picks, fc.constantFrom(...kinds), async (keys, make) => {

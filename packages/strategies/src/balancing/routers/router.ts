@@ -21,8 +21,8 @@ import { askingFor, Forwarded, is, type OptionCheck } from '@troupe/core/interna
 import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
-import { type KeyFinder, keyBy, keyOfPayload, warnOfMissingKeys } from '../key-of-payload.ts'
-import { type BalancingChoice, feedbackOf, withRandom } from '../strategy.ts'
+import { type KeyFinder, keyBy, keyOfPayload, requiringKeys } from '../key-of-payload.ts'
+import { type BalancingChoice, feedbackOf, tiesKeys, withRandom } from '../strategy.ts'
 import type { Member } from '../targets/member.ts'
 import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 
@@ -35,7 +35,7 @@ export interface RouterOptions {
    * Tells and messages that bypass the router never count as in flight.
    */
   readonly strategy: BalancingChoice
-  /** Finds the key of a message, for strategies that use one. Default: a string payload, or its `key`. */
+  /** Finds the key of a message, for strategies that use one. Default: a string payload, or its `key`. A payload without one is refused. */
   readonly key?: KeyFinder
 }
 
@@ -107,7 +107,7 @@ export class Router {
     this.#chooser = new Chooser(withRandom(strategy, ctx.random), ctx.clock, this.targets)
     // The next idle thread is the one with the least connections, so the queue only delays that strategy's choice.
     this.queue = (this.#chooser.strategy.name === 'least-connections' && queueFor?.(ctx.self)) || null
-    this.#key = this.#chooser.strategy.byKey === true ? warnOfMissingKeys(key, ctx.log) : key
+    this.#key = this.#chooser.strategy.byKey === true ? requiringKeys(key) : key
     const { probeEveryMs } = this.#chooser.strategy
     this.#counts = feedbackOf(this.#chooser.strategy) !== 'nothing'
     this.#open = open
@@ -131,6 +131,11 @@ export class Router {
     return this.#open === null ? act() : this.#opened(act)
   }
 
+  /** Makes the next message await `open`, like the first one. */
+  reopen(open: (targets: TargetSet) => Promise<void>): void {
+    this.#open ??= open
+  }
+
   async #opened<R>(act: () => R): Promise<R> {
     await this.#open?.(this.targets)
     this.#open = null
@@ -149,11 +154,8 @@ export class Router {
     const { remainingMs } = this.#ctx
     let target: Member | undefined
     try {
-      // A router takes no target out for a time, so availability does not depend on the clock.
-      const available = this.targets.available(0)
-      const nowMs = this.#counts ? this.#ctx.clock.now() : 0
       // A tell has no asker to keep waiting: it may go to a routee that restarts.
-      target = this.#chooser.pick(available, keyBy(this.#key, name, payload), nowMs, remainingMs === null)
+      target = this.#pick(name, payload, remainingMs === null)
     } catch (error) {
       return refuse(this.#ctx, name, error)
     }
@@ -161,6 +163,14 @@ export class Router {
     if (remainingMs === null) return passOn(this.#ctx, target.ref, name, payload, this.#ctx.caller)
     if (this.#counts) return this.#relay(target, name, payload, remainingMs)
     return relay(this.#ctx, target.ref, name, payload)
+  }
+
+  #pick(name: string, payload: unknown, mayWait: boolean): Member | undefined {
+    const key = keyBy(this.#key, name, payload)
+    const isTied = key !== undefined && tiesKeys(this.#chooser.strategy)
+    // A router takes no target out for a time, so availability does not depend on the clock.
+    const targets = isTied ? this.targets.all : this.targets.available(0)
+    return this.#chooser.pick(targets, key, this.#counts ? this.#ctx.clock.now() : 0, mayWait)
   }
 
   #broadcast(message: Message<AnyProtocol>): number | Promise<number> | Forwarded {
@@ -184,7 +194,7 @@ export class Router {
   #report(): RouterReport {
     return {
       strategy: this.#chooser.strategy.name,
-      routees: [...this.targets.all].map(({ ref, place, weight, openAsks }) => ({
+      routees: this.targets.all.map(({ ref, place, weight, openAsks }) => ({
         ref,
         id: place,
         weight,
@@ -224,11 +234,10 @@ export class Router {
   }
 
   #askAnother(request: Relayed): void {
-    const { signal, clock, self } = this.#ctx
+    const { signal, self } = this.#ctx
     // A new ask would end with this actor. The asker learns that the request was not handled.
     if (signal.aborted) return void request.reply.reject(new QueueClosedError(self.path))
-    const key = keyBy(this.#key, request.name, request.payload)
-    const target = this.#chooser.pick(this.targets.available(0), key, clock.now())
+    const target = this.#pick(request.name, request.payload, false)
     if (target === undefined) request.reply.reject(new NoRouteesError(self.path))
     else this.#ask(target, request)
   }

@@ -28,6 +28,7 @@ export class Aperture implements BalancingStrategy {
   readonly name: string
   readonly learnsFrom: 'nothing' | 'answers' | 'reports'
   readonly byKey: boolean
+  readonly spills: boolean
   readonly probeEveryMs: number | undefined
   readonly #options: ApertureOptions
   readonly #within: BalancingStrategy
@@ -50,10 +51,11 @@ export class Aperture implements BalancingStrategy {
       { minTargets: is.integer(1) },
     )
     const { caller, callers, minTargets = 12, within } = options
-    const { name, byKey = false, probeEveryMs } = within
+    const { name, byKey = false, spills = false, probeEveryMs } = within
     this.name = `${name} in an aperture`
     this.learnsFrom = feedbackOf(within)
     this.byKey = byKey
+    this.spills = spills
     this.probeEveryMs = probeEveryMs
     this.#options = options
     this.#within = within

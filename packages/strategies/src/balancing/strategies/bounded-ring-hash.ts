@@ -22,6 +22,7 @@ export class BoundedRingHash implements BalancingStrategy {
   readonly name = 'bounded-ring-hash'
   readonly learnsFrom = 'answers'
   readonly byKey = true
+  readonly spills = true
   readonly #options: BoundedRingHashOptions
   readonly #keyless = new LeastConnections()
   readonly #ring: RingHash

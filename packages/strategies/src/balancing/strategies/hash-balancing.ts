@@ -3,7 +3,7 @@ import { type BalancingStrategy, type Feedback, placeOf, type Target } from '../
 import { RoundRobin } from './round-robin.ts'
 
 /**
- * Sends equal keys to the same target while it is available, by rendezvous hashing. This makes good use of the caches
+ * Sends equal keys to the same target while it is alive, by rendezvous hashing. This makes good use of the caches
  * of the targets. When a target leaves, only its own keys move. A target with twice the weight gets twice the keys.
  * Requests without a key go in turn. O(targets). It is the most even of all strategies by key.
  *

@@ -18,7 +18,7 @@ export interface RingHashOptions {
 const SEATS = 2 ** 20
 
 /**
- * Sends equal keys to the same target: the one whose point on a ring follows that of the key. If it is unavailable,
+ * Sends equal keys to the same target: the one whose point on a ring follows that of the key. If it leaves,
  * the next ones on the ring share its keys. O(log points) for each key, with 8 bytes for each point. Requests without
  * a key go in turn.
  *

@@ -28,6 +28,7 @@ export class Zones implements BalancingStrategy {
   readonly name: string
   readonly learnsFrom: 'nothing' | 'answers' | 'reports'
   readonly byKey: boolean
+  readonly spills: boolean
   readonly probeEveryMs: number | undefined
   readonly #zones: readonly string[]
   /** One strategy for each zone, and one for all other targets. */
@@ -47,10 +48,11 @@ export class Zones implements BalancingStrategy {
     const { within } = options
     this.#within = [...options.zones, null].map(() => copyForZone(within))
     this.#last = this.#within[0]!
-    const { name, byKey = false, probeEveryMs } = this.#last
+    const { name, byKey = false, spills = false, probeEveryMs } = this.#last
     this.name = `${name} by zones`
     this.learnsFrom = feedbackOf(this.#last)
     this.byKey = byKey
+    this.spills = spills
     this.probeEveryMs = probeEveryMs
   }
 
@@ -88,6 +90,7 @@ export class Zones implements BalancingStrategy {
   }
 
   probe<T extends Target>(targets: readonly T[], nowMs: number): T | undefined {
+    if (this.#last.probe === undefined) return undefined
     if (targets !== this.#list) this.#learn(targets)
     for (const [level, strategy] of this.#within.entries()) {
       const available = this.#available[level] as readonly T[]

@@ -42,13 +42,11 @@ export function availableOf(
     ({ circuit, capacity }) => circuit.state(nowMs) === 'closed' && !capacity.isAway(nowMs),
   )
   const panic = healthy.length < panicShare * staying.length
-  return staying.filter(
-    (member) =>
-      member.openAsks < maxInFlight &&
-      member.openAsks < member.capacity.size(nowMs) &&
-      !isNewAndFull(member, nowMs) &&
-      (panic || member.circuit.admits(nowMs)),
-  )
+  return staying.filter((member) => hasCapacity(member, nowMs, maxInFlight) && (panic || member.circuit.admits(nowMs)))
+}
+
+export function hasCapacity(member: Member, nowMs: number, maxInFlight: number): boolean {
+  return member.openAsks < Math.min(maxInFlight, member.capacity.size(nowMs)) && !isNewAndFull(member, nowMs)
 }
 
 /** When the result of {@link availableOf} changes by the passage of time; infinite when it does not. */
@@ -128,7 +126,9 @@ export class Health {
       target.overloadedAtMs = nowMs
     if (verdict === 'overloaded' && !isTrial) this.#recallTimedOut(nowMs)
     if (verdict === 'draining') target.draining = true
-    if (verdict === 'away' || verdict === 'lost') target.capacity.away(this.#awayTimeoutMs, nowMs)
+    // A draining target keeps its keys, and may be a router that serves them again.
+    if (verdict === 'away' || verdict === 'lost' || verdict === 'draining')
+      target.capacity.away(this.#awayTimeoutMs, nowMs)
     if (isAnswer(verdict) || verdict === 'failed' || verdict === 'unhandled') {
       target.capacity.reached(nowMs)
       target.silence.end(nowMs)
@@ -136,10 +136,7 @@ export class Health {
     if (target.openAsks === 0) target.silence.pause(nowMs)
     if (isTrial) {
       const hasPassed = isAnswer(verdict) && this.#outliers?.isFailing(target.id) !== true
-      if (target.circuit.tried(hasPassed)) {
-        target.backSinceMs = nowMs
-        target.earlyKeyGroups.clear()
-      }
+      if (target.circuit.tried(hasPassed)) target.backSinceMs = nowMs
     }
     if (isTrial || !isAnswer(verdict)) this.#targets.refresh()
   }
@@ -147,7 +144,7 @@ export class Health {
   #judge({ id: judged }: Member, verdict: Verdict, nowMs: number, key: string | undefined): void {
     const outliers = this.#outliers
     if (outliers === null) return
-    if (this.#version !== this.#targets.version) outliers.members([...this.#targets.all].map((each) => each.id))
+    if (this.#version !== this.#targets.version) outliers.members(this.#targets.all.map((each) => each.id))
     this.#version = this.#targets.version
     const ejections =
       verdict === 'rejected'

@@ -57,8 +57,6 @@ export class Member implements Askable {
   newUntilMs = 0
   /** When it returned into service, with empty caches; minus infinity if it was never out. In monotonic ms. */
   backSinceMs: number = Number.NEGATIVE_INFINITY
-  /** The groups of keys that it got ahead of its share in that slow start. It keeps them, so that a key moves only once. */
-  readonly earlyKeyGroups: Set<number> = new Set()
 
   constructor(
     { id, place }: Pick<Member, 'id' | 'place'>,

@@ -1,8 +1,8 @@
-import { actor, createSystem, SeededRandom } from '@troupe/core'
+import { actor, createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
 import { within } from '../../testing/within.ts'
-import { balanced, balancer, HashBalancing, LeastConnections, LeastLoaded, node, pool, RoundRobin } from '../index.ts'
+import { balancer, HashBalancing, LeastConnections, LeastLoaded, node, RoundRobin } from '../index.ts'
 
 /** Four nodes that need 100 ms for a request. All but "a" have just restarted. */
 async function restarted(options) {
@@ -53,34 +53,4 @@ test('slow start builds no queue of tells', async (t) => {
     )
     t.true(answeredMs - sentMs <= 700, `${strategy.name}: ${answeredMs - sentMs} ms`)
   }
-})
-
-test('a key that returns early in a slow start stays when the load ends', async (t) => {
-  const { runtime, front } = await restarted({ strategy: new HashBalancing(), slowStart: { windowMs: 1e9 } })
-  const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`)
-  const inBurst = await within(runtime, Promise.all(keys.map((key) => front.ask('work', key))))
-  for (const [i, key] of keys.entries()) t.is(await within(runtime, front.ask('work', key)), inBurst[i])
-})
-
-test('routing by key warns once for each message whose payload has no key', async (t) => {
-  const runtime = manualRuntime()
-  const lines = []
-  const system = await createSystem({ name: 'a', runtime, log: (_level, _path, line) => lines.push(line) })
-  const echo = actor('echo', () => ({ unhandled: () => 1 }))
-  const targets = [system.spawn(echo), system.spawn(echo)]
-  const strategy = new HashBalancing()
-  const warningsOf = async (front) => {
-    const messages = Object.entries({ number: 7, id: { id: 7 }, text: 'k', keyed: { key: 7 }, bare: undefined })
-    for (const [name, payload] of [...messages, ...messages]) await within(runtime, front.ask(name, payload))
-    return lines.splice(0).flatMap((line) => /"(\w+)" has no key/.exec(line)?.[1] ?? [])
-  }
-  for (const front of [
-    system.spawn(balancer({ targets, strategy })),
-    system.spawn(balancer({ targets, strategy: new RoundRobin(), affinity: {} })),
-    system.spawn(pool(echo, { size: 2, strategy })),
-    balanced(targets, strategy, { clock: system.clock, random: new SeededRandom(1) }),
-  ])
-    t.deepEqual(await warningsOf(front), ['number', 'id'])
-  t.deepEqual(await warningsOf(system.spawn(balancer({ targets, strategy: new RoundRobin() }))), [])
-  t.deepEqual(await warningsOf(system.spawn(balancer({ targets, strategy, key: (name) => name }))), [])
 })

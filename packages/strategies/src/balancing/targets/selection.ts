@@ -1,16 +1,14 @@
 import type { Chooser } from '../chooser.ts'
 import type { Request } from '../requests/request.ts'
-import { type SlowStart, thresholdOf } from '../resilience/slow-start.ts'
+import type { SlowStart } from '../resilience/slow-start.ts'
+import { tiesKeys } from '../strategy.ts'
 import type { Affinity } from './affinity.ts'
 import type { Member } from './member.ts'
 import type { TargetSet } from './target-set.ts'
 
-/** Keys return early to a slowly starting target in so many groups, which bounds the memory for them. */
-const KEY_GROUPS = 4_096
-
 /**
- * Selects the target of a request. The strategy picks among the available targets, except those that have already had
- * the request, and those with a reduced share after an outage. With affinity, the last target of the key is used.
+ * Selects the target of a request. A request that a key ties to its owner goes only there. For any other, the strategy picks among the
+ * available targets, except those that have already had the request, and those with a reduced share after an outage.
  */
 export class Selection {
   readonly #targets: TargetSet
@@ -35,9 +33,39 @@ export class Selection {
     this.#affinity = affinity
   }
 
-  /** @returns undefined when no target is available */
+  /**
+   * Returns the target that has a key: by affinity, or by a strategy that ties keys. It depends on the live targets, and not on their state.
+   *
+   * @returns null if any target will do
+   * @throws {StrategyFailedError}
+   */
+  ownerOf(key: string | undefined, nowMs: number): Member | null {
+    if (key === undefined) return null
+    const homeId = this.#affinity?.homeOf(key, nowMs)
+    const home = homeId === undefined ? undefined : this.#targets.get(homeId)
+    if (home !== undefined) return home
+    return (tiesKeys(this.#chooser.strategy) && this.#chooser.pick(this.#targets.all, key, nowMs)) || null
+  }
+
+  /** Call it when the request's `owner` is up to date. @returns undefined when the request has to wait */
   next(request: Request, nowMs: number): Member | undefined {
-    const { key, tried } = request
+    const { key, owner } = request
+    const target = owner === null ? this.#any(request, nowMs) : this.#own(owner, key, nowMs)
+    if (target !== undefined && key !== undefined && this.#affinity !== null) {
+      this.#affinity.settle(key, target.id, nowMs)
+      request.owner = target
+    }
+    return target
+  }
+
+  #own(owner: Member, key: string | undefined, nowMs: number): Member | undefined {
+    if (!this.#targets.takesOwn(owner, nowMs)) return undefined
+    // With affinity the strategy picks it nevertheless, because it may count what it sends.
+    if (!tiesKeys(this.#chooser.strategy)) this.#chooser.pick([owner], key, nowMs)
+    return owner
+  }
+
+  #any(request: Request, nowMs: number): Member | undefined {
     const available = this.#targets.available(nowMs)
     if (available.length === 0) return undefined
     const handlers = request.unhandledBy.length > 0 ? this.mayHandle(request, nowMs) : []
@@ -45,15 +73,13 @@ export class Selection {
       const free = handlers.filter((member) => available.includes(member))
       return free.length === 0 ? undefined : this.#another(request, free, nowMs)
     }
-    if (tried.length > 0) return this.#another(request, available, nowMs)
-    if (this.#affinity === null || key === undefined) return this.#pick(available, request, nowMs)
-    return this.#atHome(this.#affinity, request, available, nowMs)
+    return request.tried.length > 0 ? this.#another(request, available, nowMs) : this.#pick(available, request, nowMs)
   }
 
   /** The targets in service that may have the handler for a request. A full one is worth the wait. */
   mayHandle({ name, unhandledBy }: Request, nowMs: number): readonly Member[] {
     const available = new Set(this.#targets.available(nowMs))
-    return [...this.#targets.all]
+    return this.#targets.all
       .filter((member) => available.has(member) || ['up', 'full'].includes(member.standing(nowMs)))
       .filter((member) => !member.missing.has(name, nowMs) && !unhandledBy.includes(member))
   }
@@ -61,45 +87,17 @@ export class Selection {
   /** Returns a target that has not had the request, or the same one if no other is available. */
   #another({ key, tried }: Request, available: readonly Member[], nowMs: number): Member | undefined {
     const others = available.filter((member) => !tried.includes(member))
-    const target = this.#chooser.pick(others.length === 0 ? available : others, key, nowMs)
-    if (target !== undefined && key !== undefined && this.#isHomeless(key, nowMs)) {
-      this.#affinity?.settle(key, target.id, nowMs)
-    }
-    return target
-  }
-
-  #atHome(affinity: Affinity, request: Request, available: readonly Member[], nowMs: number): Member | undefined {
-    const key = request.key!
-    const homeId = affinity.homeOf(key, nowMs)
-    const home = available.find(({ id }) => id === homeId)
-    // The strategy picks it nevertheless, because it may count what it sends.
-    const target = home === undefined ? this.#pick(available, request, nowMs) : this.#chooser.pick([home], key, nowMs)
-    // A full target keeps its keys. One that is out of service loses them for good.
-    if (target !== undefined && (target === home || this.#isHomeless(key, nowMs))) {
-      affinity.settle(key, target.id, nowMs)
-    }
-    return target
-  }
-
-  #isHomeless(key: string, nowMs: number): boolean {
-    const homeId = this.#affinity?.homeOf(key, nowMs)
-    const home = homeId === undefined ? undefined : this.#targets.get(homeId)
-    if (home === undefined) return true
-    const standing = home.standing(nowMs)
-    return standing !== 'up' && standing !== 'full'
+    return this.#chooser.pick(others.length === 0 ? available : others, key, nowMs)
   }
 
   #pick(available: readonly Member[], request: Request, nowMs: number): Member | undefined {
     const { key, reply } = request
+    if (key !== undefined && this.#chooser.strategy.byKey === true) return this.#chooser.pick(available, key, nowMs)
     const target = this.#chooser.pick(this.#takingPart(available, request, nowMs), key, nowMs)
-    if (reply !== null || target?.missing.mayLoseTells(nowMs) !== true || this.#isByKey(key)) return target
+    if (reply !== null || target?.missing.mayLoseTells(nowMs) !== true) return target
     const others = available.filter(({ missing }) => !missing.mayLoseTells(nowMs))
     // If most targets lack a handler, its message is new, and the few updated ones must not get all tells.
     return 2 * others.length < available.length ? target : this.#chooser.pick(others, key, nowMs)
-  }
-
-  #isByKey(key: string | undefined): key is string {
-    return key !== undefined && (this.#chooser.strategy.byKey === true || this.#affinity !== null)
   }
 
   #takingPart(available: readonly Member[], request: Request, nowMs: number): readonly Member[] {
@@ -117,18 +115,14 @@ export class Selection {
    * Counts the first of the slow targets that cannot get this request. A target is not hidden while it has less than its share of the
    * busiest target's asks, because the request might queue there. No target is hidden from a tell, because no answer would show that queue.
    */
-  #countHidden(start: SlowStart, available: readonly Member[], { key, reply }: Request, nowMs: number): number {
-    const isByKey = this.#isByKey(key)
-    const threshold = isByKey ? thresholdOf(key) : this.#nextThreshold(available.length)
-    const group = Math.floor(threshold * KEY_GROUPS)
+  #countHidden(start: SlowStart, available: readonly Member[], { reply }: Request, nowMs: number): number {
+    const threshold = this.#nextThreshold(available.length)
     let maxLoad: number | undefined
     for (const [hidden, member] of this.#slow.entries()) {
       const share = start.share(nowMs - member.backSinceMs)
-      if (share > threshold || (isByKey && member.earlyKeyGroups.has(group))) return hidden
+      if (share > threshold) return hidden
       maxLoad ??= available.reduce((max, each) => Math.max(max, loadOf(each)), 0)
-      if (reply !== null && loadOf(member) >= share * maxLoad) continue
-      if (isByKey) member.earlyKeyGroups.add(group)
-      return hidden
+      if (reply === null || loadOf(member) < share * maxLoad) return hidden
     }
     return this.#slow.length
   }

@@ -2,7 +2,7 @@ import type { AnyRef, Context, Deferred, Protocol, Ref, Terminated } from '@trou
 import { defined, is, requireOptions } from '@troupe/core/internal'
 import type { AnyProtocol } from '../../relay.ts'
 import type { Choices } from '../chooser.ts'
-import { type AvailabilityBounds, availableOf, changesAtMs, isNewAndFull } from './health.ts'
+import { type AvailabilityBounds, availableOf, changesAtMs, hasCapacity, isNewAndFull } from './health.ts'
 import { Member, placeOfRef, type WeightedTarget } from './member.ts'
 import { AnnouncedWeights, isWeight, Weights } from './weights.ts'
 
@@ -106,6 +106,7 @@ export class TargetSet implements Choices<Member> {
   readonly #removed = new Set<string>()
   /** By place, the weight and zone of removed targets. A target that joins at the same place has restarted. */
   readonly #left = new Map<string, Given>()
+  #all: readonly Member[] | null = null
   #available: readonly Member[] | null = null
   #changesAtMs = Number.POSITIVE_INFINITY
   #version = 0
@@ -123,8 +124,14 @@ export class TargetSet implements Choices<Member> {
     return this.#members.size
   }
 
-  get all(): Iterable<Member> {
-    return this.#members.values()
+  /** The live targets, available or not. The list object only changes with {@link version}. */
+  get all(): readonly Member[] {
+    this.#all ??= [...this.#members.values()]
+    return this.#all
+  }
+
+  get isIdle(): boolean {
+    return this.#inFlight === 0
   }
 
   get version(): number {
@@ -143,12 +150,17 @@ export class TargetSet implements Choices<Member> {
    */
   available(nowMs: number): readonly Member[] {
     if (this.#available === null || nowMs >= this.#changesAtMs) {
-      const members = [...this.#members.values()]
+      const members = this.all
       this.#available = availableOf(members, nowMs, this.#bounds)
       this.#changesAtMs = changesAtMs(members, nowMs)
       for (const member of members) if (member.newUntilMs <= nowMs) member.newUntilMs = 0
     }
     return this.#available
+  }
+
+  /** Whether a target may get a request now for one of its keys. An ejected one may, because no other target could serve that key. */
+  takesOwn(member: Member, nowMs: number): boolean {
+    return member.drained.length === 0 && !member.isFar && hasCapacity(member, nowMs, this.#bounds.maxInFlight)
   }
 
   /** When another target becomes available without a message; infinite if none does. Call {@link available} first. */
@@ -299,6 +311,7 @@ export class TargetSet implements Choices<Member> {
 
   #changed(): void {
     this.#version++
+    this.#all = null
     this.#available = null
   }
 

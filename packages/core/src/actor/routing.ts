@@ -1,0 +1,100 @@
+/** What the routers of `@troupe/strategies` need from the runtime, so that a queue of their own behaves like a mailbox. */
+import { type Caller, CallerTell } from './ask/caller.ts'
+import type { Cell } from './cell/cell.ts'
+import { turnEnded } from './cell/lifecycle.ts'
+import { LocalRef } from './cell/local-ref.ts'
+import { outletChanged } from './cell/offers.ts'
+import type { AnyActor } from './context.ts'
+import type { DeadLetterReason } from './dead-letter.ts'
+import type { AnyRef } from './ref.ts'
+import { isStopping, timeToStopMs } from './stopping.ts'
+
+/** Marks an actor whose handlers only pass messages on. It handles its mailbox before any stop, which takes no time. */
+export function asRouter<A extends AnyActor>(definition: A): A {
+  return { ...definition, isRouter: true }
+}
+
+/** The messages that a router has accepted, and has not finished. */
+export interface Backlog {
+  /** Called repeatedly during the stop, when the router gets no messages. @param isDrain whether it was stopped with `drain` */
+  isFinished(isDrain: boolean): boolean
+  /** Rejects the rest. Called once, also after a kill. */
+  close(): void
+}
+
+const POLL_MS = 10
+/** The backlog's share of the stop timeout. The rest is for running handlers, and for cleanups. */
+const BACKLOG_SHARE = 0.8
+
+/**
+ * Delays the stop of a router's children, and its cleanups, until its backlog is finished. Call it in the setup.
+ *
+ * @returns call it when the router has become idle, so that a stop need not wait for the next poll
+ */
+export function finishBeforeStop(self: AnyRef, backlog: Backlog): () => void {
+  const cell = cellOf(self)
+  const { timers, runtime } = cell.host
+  const life = cell.ownLife
+  let dueMs: number | undefined
+  let poll: { cancel(): void } | undefined
+  const close = (): void => {
+    poll?.cancel()
+    if (life.delaysStop === null) return
+    life.delaysStop = null
+    backlog.close()
+  }
+  life.delaysStop = (isDrain) => {
+    const nowMs = runtime.clock.now()
+    dueMs ??= nowMs + BACKLOG_SHARE * (timeToStopMs(self) ?? 0)
+    if (backlog.isFinished(isDrain) || nowMs >= dueMs) {
+      close()
+      return false
+    }
+    poll?.cancel()
+    poll = timers.after(POLL_MS, () => turnEnded(cell))
+    return true
+  }
+  cell.incarnation!.atEnd(close)
+  return () => {
+    if (poll !== undefined) turnEnded(cell)
+  }
+}
+
+/** Makes a router's mailbox count as full: offers wait, and each tell for which `rejects` is true returns false. Null ends that. */
+export function rejectTells(self: AnyRef, rejects: ((name: string) => boolean) | null): void {
+  if (isStopping(self)) return
+  const cell = cellOf(self)
+  cell.useQueues()
+  cell.ownWaiting.plainMailbox = null
+  cell.ownWaiting.rejectsTell = rejects
+  outletChanged(cell)
+  cell.schedule()
+}
+
+/**
+ * Tells an actor of this node, unless it is full or stopping. A message that it has not taken is no dead letter.
+ *
+ * @returns null for any other ref
+ */
+export function tryTell(to: AnyRef, name: string, payload: unknown, caller: Caller | null): boolean | null {
+  if (!(to instanceof LocalRef)) return null
+  if (isStopping(to)) return false
+  const cell = cellOf(to)
+  const { waiting } = cell
+  if (waiting !== null && (waiting.rejectsTell !== null || waiting.outlet?.isFull === true)) return false
+  return caller === null ? to.tell(name, payload) : cell.enqueue(new CallerTell(name, caller), payload)
+}
+
+/** Reports a tell that a router has accepted and cannot pass on. */
+export function deadLetter(self: AnyRef, reason: DeadLetterReason, name: string, payload: unknown): void {
+  if (self instanceof LocalRef) self.target.host.undelivered(reason, self.path, name, payload, null)
+}
+
+/** The payload of the message that a router is handling. */
+export function currentPayloadOf(self: AnyRef): unknown {
+  return cellOf(self).currentPayload
+}
+
+function cellOf(ref: AnyRef): Cell {
+  return (ref as LocalRef<never>).target as Cell
+}
