@@ -120,6 +120,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     census: () => (members instanceof MembershipService ? members.census() : null),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
+    finishSending: () => remoting.finishSending(),
     close() {
       search?.stop()
       if (members instanceof TableMembership) return members.close()

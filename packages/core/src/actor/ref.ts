@@ -31,7 +31,8 @@ export interface Ref<P> extends AnyRef {
    * delivered becomes a dead letter with a reason. In order for each pair of sender and receiver.
    *
    * @returns false when a full mailbox on this node has turned it down (`bounded` with `overflow: 'reject'`): it was not
-   *   queued, and is no dead letter, because you know; `offer` waits for room. Else true
+   *   queued, and is no dead letter, because you know; `offer` waits for room. Also false when too many messages wait for
+   *   another node, a thread or a singleton: that is logged, and is a dead letter. Else true
    * @throws {NotSerializableError} when the actor is on another node and the payload has no CBOR form
    */
   tell<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): boolean
@@ -79,6 +80,11 @@ export abstract class ActorRef<P> implements Ref<P> {
   abstract readonly nodeUid: string
   /** Identity of the actor within that run; 0 for a ref that names a path only. */
   abstract readonly uid: number
+
+  /** Whether a tell that returns false is a dead letter too. */
+  get reportsRejections(): boolean {
+    return false
+  }
 
   abstract tell<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): boolean
   abstract ask<K extends MessageName<P>>(

@@ -9,6 +9,7 @@ import { checkActor, checkedSpawnOptions } from '../actor/spawn-options.ts'
 import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
 import { checkOptions, defined, delayOf, is, timeoutOf } from '../options.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
+import { lossWarning } from '../remoting/wire/budget.ts'
 import { pageRuntime } from '../runtime/host.ts'
 import { type Cancellable, runDue } from '../runtime/runtime.ts'
 import { STOPPED } from '../supervision/states.ts'
@@ -207,6 +208,10 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       page.running = null
       events.emit(event)
       page.running = running
+    },
+    dropped(reason, target, queued) {
+      if (queued.origin === null) actors.write(reason, 'warn', '/', lossWarning(reason, target, queued.message), '')
+      page.undelivered(reason, target, queued)
     },
     undelivered(reason, target, { message, payload, own, origin, taken }) {
       taken?.()

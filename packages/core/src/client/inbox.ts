@@ -155,7 +155,7 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
         account.waiting++
         actor.offer(queued, offer)
         follow(to, actor.line)
-      } else if (!actor.put(queued)) lost('mailbox-full')
+      } else if (!actor.put(queued)) page.dropped('mailbox-full', actor.ref.path, queued)
     },
     credits() {
       const given = reports()

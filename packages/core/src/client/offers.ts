@@ -1,10 +1,13 @@
 import type { OfferFailureReason } from '../actor/ask/offer.ts'
+import { WINDOW_BYTES } from '../remoting/outbound/lanes.ts'
 import { GONE, OfferWindow, UNBOUNDED } from '../remoting/wire/offer-window.ts'
 import type { Outgoing } from './outbox.ts'
 import { admit, join, type Offer, OfferLine, refuse } from './queue.ts'
 
 /** Offers to one actor wait while so many of their bytes are in the outbox, which all actors share. */
 const MAX_QUEUED_BYTES = 1024 * 1024
+/** An offer whose time is over is still sent, unless so many of them are in the outbox, or a window of their bytes. */
+const MAX_QUEUED = 2_048
 
 /** The offers of a page to one actor of a server. They follow the rules of `remoting/outbound/offers.ts`. */
 export interface Offers {
@@ -34,10 +37,12 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
     if (!capacity) return !expectsReports() || window.hasRoom(1)
     return queuedBytes < MAX_QUEUED_BYTES && (capacity >= UNBOUNDED || window.hasRoom(capacity))
   }
-  const queue = (offer: Offer): boolean => {
+  /** @param isForced whether it is queued like a tell, because a later message must not overtake it */
+  const queue = (offer: Offer, isForced = false): boolean => {
     const item = unsent.get(offer)
     if (!item) return true
-    if (!push(item)) return false
+    const isCrowded = window.queued >= MAX_QUEUED || queuedBytes >= WINDOW_BYTES
+    if ((isCrowded && !isForced) || !push(item)) return false
     queuedBytes += item.payload.length
     window.queued++
     window.pushed(now())
@@ -46,7 +51,7 @@ export function offersOf(now: () => number, push: (item: Outgoing) => boolean, e
   }
   const precede = (last?: Offer): boolean => {
     for (const offer of unsent.keys()) {
-      if (!queue(offer)) return false
+      if (!queue(offer, last === undefined)) return false
       if (offer === last) break
     }
     return true

@@ -1,6 +1,8 @@
 import type { Origin } from '../actor/ask/origin.ts'
 import type { AnyRef } from '../actor/ref.ts'
-import { WINDOW_BYTES, WINDOW_MESSAGES } from '../remoting/outbound/lanes.ts'
+import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../remoting/outbound/lanes.ts'
+import { CLIENT_BUDGET_BYTES, OVERHEAD_BYTES } from '../remoting/wire/budget.ts'
+import { Ring } from '../runtime/ring.ts'
 import { hasNumber } from './inbox.ts'
 import type { Page } from './page.ts'
 import type { QueuedMessage } from './queue.ts'
@@ -11,10 +13,6 @@ const FRAME_BYTES = 64 * 1024
 /** Larger payloads are sent in pieces, one in a frame. */
 const MAX_WHOLE_BYTES = 128 * 1024
 const PIECE_BYTES = 56 * 1024
-/** Maximum of waiting messages for one server, for one of its actors, and of their bytes. */
-const MAX_MESSAGES = 4_096
-const MAX_OF_ONE = 2_048
-const MAX_BYTES = 8 * 1024 * 1024
 
 /** Why a message was not sent. */
 export type Lost = 'link-lost' | 'outbound-full' | 'unreachable' | 'node-down'
@@ -36,7 +34,12 @@ export interface Outgoing {
 
 /** The messages that wait for one server, in order. An actor that does not keep up delays only its own. */
 export interface Outbox {
-  /** @returns false if there is no room */
+  /** The part of the budget that is in use: by waiting messages, and by sent ones that are not handled. */
+  usedBytes: number
+  /** Set once the server has been told that this page is about to stop. */
+  ignoresCredit?: boolean
+  readonly isEmpty: boolean
+  /** @returns false if the message exceeds the budget */
   push(item: Outgoing): boolean
   /** Takes the messages for the next frame. */
   take(): Envelope[]
@@ -56,7 +59,9 @@ export function outbox(): Outbox {
   const accounts = new Map<number, { messages: number; bytes: number }>()
   /** Whether the server has said which messages of earlier links have arrived. */
   let isSure = true
-  let waiting: Outgoing[] = []
+  const waiting = new Ring<Outgoing>()
+  /** By actor: messages that could not leave in their turn, and those behind them. */
+  const held = new Map<number, Ring<Outgoing>>()
   /** The large message that is sent in pieces, and how much of it was sent. */
   let large: Outgoing | null = null
   let sentBytes = 0
@@ -66,12 +71,19 @@ export function outbox(): Outbox {
     accounts.set(to, account)
     account.messages += messages
     account.bytes += bytes
+    out.usedBytes += bytes + OVERHEAD_BYTES * messages
     if (account.messages <= 0) accounts.delete(to)
   }
   const hasCredit = (to: number): boolean => {
     const { messages, bytes } = accounts.get(to) ?? { messages: 0, bytes: 0 }
-    return isSure && messages < WINDOW_MESSAGES && bytes < WINDOW_BYTES
+    const hasWindow = messages > 0 ? messages < WINDOW_MESSAGES && bytes < WINDOW_BYTES : accounts.size < MAX_LANES
+    return isSure && (hasWindow || !!out.ignoresCredit)
   }
+  const mayLeave = ({ to, payload, asker }: Outgoing): boolean => {
+    const isBehindLarge = large !== null && (payload.length > MAX_WHOLE_BYTES || (to > 0 && to === large.to))
+    return !isBehindLarge && (asker === undefined || hasCredit(to))
+  }
+  const sizeOf = ({ payload, asker }: Outgoing): number => (asker === undefined ? 0 : payload.length + OVERHEAD_BYTES)
   /** The next piece of the large message. The last one comes with the envelope. */
   const piece = (item: Outgoing): Envelope[] => {
     const { length } = item.payload
@@ -83,42 +95,48 @@ export function outbox(): Outbox {
     return [[JOIN, 0], item.envelope(part)]
   }
 
-  return {
+  const out: Outbox = {
+    usedBytes: 0,
+    get isEmpty() {
+      return waiting.size + held.size === 0 && large === null
+    },
     push(item) {
-      const { to, payload, asker } = item
-      if (asker !== undefined) {
-        const users = waiting.filter((other) => other.asker !== undefined)
-        const bytes = users.reduce((sum, other) => sum + other.payload.length, payload.length)
-        const isCrowded = users.length >= MAX_OF_ONE && users.filter((other) => other.to === to).length >= MAX_OF_ONE
-        if (isCrowded || users.length >= MAX_MESSAGES || (users.length > 0 && bytes > MAX_BYTES)) return false
-      }
+      if (item.asker !== undefined && out.usedBytes + sizeOf(item) > CLIENT_BUDGET_BYTES) return false
+      out.usedBytes += sizeOf(item)
       waiting.push(item)
       return true
     },
     take() {
       const envelopes: Envelope[] = []
-      /** Messages behind one that has to wait for the same actor wait, too. */
-      const held = new Set([large?.to])
       let bytes = 0
-      waiting = waiting.filter((item) => {
+      const send = (item: Outgoing): void => {
         const { to, payload, asker } = item
-        const isLarge = payload.length > MAX_WHOLE_BYTES
-        const isUser = asker !== undefined
-        if (bytes > FRAME_BYTES || held.has(to || -1) || (isUser && !hasCredit(to)) || (isLarge && large !== null)) {
-          held.add(to)
-          return true
-        }
-        if (asker?.begin() === false) return false
-        if (isUser) count(to, 1, payload.length)
+        out.usedBytes -= sizeOf(item)
+        if (asker?.begin() === false) return
+        if (asker !== undefined) count(to, 1, payload.length)
         item.leaves?.()
-        if (isLarge) {
+        bytes += payload.length + 12
+        if (payload.length > MAX_WHOLE_BYTES) {
           large = item
           sentBytes = 0
-          held.add(to)
         } else envelopes.push(item.envelope(payload))
-        bytes += payload.length + 12
-        return false
-      })
+      }
+      while (bytes <= FRAME_BYTES && waiting.size > 0) {
+        const item = waiting.shift()!
+        const { to } = item
+        const lane = held.get(to) ?? new Ring()
+        // Answers and messages of the system have no order among each other.
+        if ((to === 0 || lane.size === 0) && mayLeave(item)) send(item)
+        else {
+          held.set(to, lane)
+          lane.push(item)
+        }
+      }
+      for (const [to, lane] of held) {
+        while (bytes <= FRAME_BYTES && lane.size > 0 && mayLeave(lane.peek()!)) send(lane.shift()!)
+        if (lane.size === 0) held.delete(to)
+        if (bytes > FRAME_BYTES) break
+      }
       return large === null ? envelopes : [...envelopes, ...piece(large)]
     },
     credit(to, messages, bytes) {
@@ -126,20 +144,23 @@ export function outbox(): Outbox {
       else count(to, -messages, -bytes)
     },
     linkLost() {
-      accounts.clear()
+      for (const [to, { messages, bytes }] of accounts) count(to, -messages, -bytes)
       isSure = false
       large?.lost?.('link-lost')
       large = null
     },
     drop(reason, isAll) {
-      const dropped = waiting.filter(({ asker }) => isAll || asker)
-      waiting = waiting.filter((item) => !dropped.includes(item))
-      for (const item of dropped) item.lost?.(reason)
+      const lanes = [...held.values(), waiting]
+      for (const item of lanes.flatMap((lane) => lane.takeOut(({ asker }) => isAll || !!asker))) {
+        out.usedBytes -= sizeOf(item)
+        item.lost?.(reason)
+      }
     },
   }
+  return out
 }
 
-/** Maximum of asks without an answer. Most of so many have timed out. */
+/** With more asks without an answer, the oldest one is forgotten if it has timed out. */
 const MAX_ASKS = 65_536
 
 /** Encodes the messages of users for one server, and remembers the asks among them. */
@@ -172,13 +193,16 @@ export function mailOf(page: Page): Mail {
           const told = [kind, to, number ?? message, part]
           if (origin === null) return told
           // An ask that has timed out is kept, as its answer may still come and is reported then.
-          if (asks.size > MAX_ASKS) asks.delete(asks.keys().next().value!)
+          if (asks.size > MAX_ASKS) {
+            const [id, [oldest]] = asks.entries().next().value!
+            if (!oldest.remainingMs()) asks.delete(id)
+          }
           asks.set(++lastId, [origin, ref])
           return [...told, lastId, Math.floor(origin.remainingMs() ?? 0)]
         },
         lost(reason) {
           if (reason === 'link-lost' && origin !== null) origin.abandoned(reason)
-          else page.undelivered(reason, String(ref), queued)
+          else page.dropped(reason, String(ref), queued)
         },
       }
     },

@@ -39,6 +39,8 @@ export interface Page extends Turns {
   report(event: SystemEvent): void
   /** Reports a message that reached no handler: to the asker of an ask, else as a dead letter. */
   undelivered(reason: DeadLetterReason, target: string, queued: QueuedMessage): void
+  /** Like `undelivered`, for a message that the runtime drops on its way to a running actor. The loss of a tell is logged. */
+  dropped(reason: DeadLetterReason, target: string, queued: QueuedMessage): void
 }
 
 /** How long actors may run before timers and sockets have their turn, in ms. */

@@ -70,7 +70,11 @@ export class PageRef<P> extends ActorRef<P> {
   deliver(name: string, payload: unknown, origin: Origin | null): void {
     const sent = queuedMessage(name, payload, origin)
     // The sender of a forwarded message cannot handle a rejection.
-    if (!this.#target.put(sent)) this.#page.undelivered('mailbox-full', this.path, sent)
+    if (!this.#target.put(sent) && !this.reportsRejections) this.#page.undelivered('mailbox-full', this.path, sent)
+  }
+
+  override get reportsRejections(): boolean {
+    return this.#target.reportsRejections === true
   }
 
   get unawaited(): UnawaitedAsks {
@@ -107,6 +111,8 @@ export function goneRef(page: Page, path: string, uid: number): PageRef<never> {
 
 /** The receiver behind a ref: an actor of this page, one of another node, or none. */
 export interface Target {
+  /** Whether a message that `put` rejects is a dead letter already. */
+  readonly reportsRejections?: boolean
   /** @returns false if the mailbox has rejected the message */
   put(queued: QueuedMessage): boolean
   /** Queues a message once there is room for it, behind earlier offers. */

@@ -2,6 +2,7 @@ import type { AnyRef } from '../actor/ref.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { TerminationReason } from '../errors.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
+import { FINISH_FACTOR, POLL_MS, PROGRESS_BYTES, TRIFLE_BYTES, unfinishedWarning } from '../remoting/wire/budget.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Cell } from './cell.ts'
 import { answering, failWith, inbox } from './inbox.ts'
@@ -18,7 +19,9 @@ import {
   EVERYBODY,
   encodePayload,
   FAILURE,
+  FINISHING,
   JOIN,
+  MAY_FINISH,
   OFFER,
   PING,
   PONG,
@@ -51,7 +54,8 @@ export interface Server {
   /** This session has ended. Whatever it still sends is ignored. */
   isDown: boolean
   readonly isConnected: boolean
-  tell(to: number, ref: AnyRef, queued: QueuedMessage): void
+  /** @returns false if the message exceeds the budget, and is a dead letter */
+  tell(to: number, ref: AnyRef, queued: QueuedMessage): boolean
   offer(to: number, ref: AnyRef, queued: QueuedMessage, offer: Offer): void
   watch(to: number, watcher: Watcher): void
   unwatch(watcher: Watcher): void
@@ -64,6 +68,10 @@ export interface Server {
   /** An attempt to connect has failed: asks and offers fail without waiting for the next one. */
   unreachable(): void
   end(reason: 'node-down' | 'node-restarted' | 'left'): void
+  /** Whether a goodbye would leave messages behind. */
+  readonly needsFinishing: boolean
+  /** Sends the waiting messages, as `remoting/outbound/finishing.ts` does. Resolves when the server has them, or is lost. */
+  finish(): Promise<void>
   /** Sends a goodbye behind all that can be sent. */
   leave(): void
 }
@@ -97,6 +105,7 @@ export function serverOf(
   let pulse: Pulse | null = null
   let isFull = false
   let isFlushing = false
+  let hasFailedDial = false
   /** A frame is due, if only with an acknowledgement. */
   let isDue = false
 
@@ -121,8 +130,12 @@ export function serverOf(
     tell(to, ref, queued) {
       page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, queued.origin === null ? TELL : ASK, server.messageBytes)
-      if (server.isDown) item.lost?.('node-down')
-      else if (offers.get(to)?.precede() === false || !push(item)) item.lost?.('outbound-full')
+      if (server.isDown) page.undelivered('node-down', String(ref), queued)
+      else if (offers.get(to)?.precede() === false || !push(item)) {
+        item.lost?.('outbound-full')
+        return false
+      }
+      return true
     },
     offer(to, ref, queued, offer) {
       page.lent = server.lent
@@ -130,7 +143,7 @@ export function serverOf(
       if (!offers.has(to))
         offers.set(
           to,
-          offersOf(page.now, pushOffer, () => expectsReports),
+          offersOf(page.now, push, () => expectsReports),
         )
       if (server.isDown) offer.end('node-down')
       else offers.get(to)!.add(item, offer)
@@ -174,6 +187,7 @@ export function serverOf(
       onLost(server)
     },
     unreachable() {
+      hasFailedDial = true
       out.drop('unreachable', false)
       expectsReports = false
       for (const each of offers.values()) each.refuse('unreachable')
@@ -189,6 +203,36 @@ export function serverOf(
       // A server that was never connected is not reported.
       if (server.epoch > 0) page.report({ type: 'peer-down', peer: server.peer, reason })
     },
+    get needsFinishing() {
+      return link === null ? isConnecting() && !out.isEmpty : out.usedBytes > TRIFLE_BYTES
+    },
+    async finish() {
+      const endMs = page.now() + FINISH_FACTOR * page.stopTimeoutMs
+      let progressMs = page.now()
+      let takenBytes = 0
+      const waitWhile = async (isWaiting: () => unknown): Promise<void> => {
+        while (isWaiting() && page.now() < Math.min(endMs, progressMs + page.stopTimeoutMs)) {
+          await new Promise<void>((resolve) => void page.after(POLL_MS, resolve))
+          const bytes = link ? pulse!.sentBytes - link.bufferedBytes : 0
+          if (bytes - takenBytes < PROGRESS_BYTES) continue
+          takenBytes = bytes
+          progressMs = page.now()
+        }
+      }
+      await waitWhile(isConnecting)
+      for (const each of offers.values()) each.precede()
+      const mayFinish = server.features & MAY_FINISH
+      if (mayFinish) {
+        first.push(numbered([FINISHING]))
+        out.ignoresCredit = true
+      }
+      flushSoon()
+      await waitWhile(() => link && !out.isEmpty)
+      if (mayFinish) say([FINISHING])
+      const isUnfinished = (): unknown => link && (log.length > 0 || !out.isEmpty)
+      await waitWhile(isUnfinished)
+      if (isUnfinished()) page.log('/').warn(unfinishedWarning(server.peer.name))
+    },
     leave() {
       for (const each of offers.values()) each.precede()
       server.drained()
@@ -200,31 +244,20 @@ export function serverOf(
 
   // Out
 
+  const isConnecting = (): boolean => server.epoch === 0 && !hasFailedDial && !server.isDown
   const push = (item: Outgoing): boolean => {
-    flushSoon()
-    if (out.push(item)) return true
-    // Most waiting messages wait only for the end of the turn.
-    flush()
-    return out.push(item)
-  }
-  /** Never flushes, because a flush admits offers. */
-  const pushOffer = (item: Outgoing): boolean => {
     if (!out.push(item)) return false
     flushSoon()
     return true
   }
+  const numbered = (envelope: Envelope): Envelope => {
+    log.push([...envelope, ++lastNumber])
+    return log.at(-1)!
+  }
   /** Sends a system message. @param to all earlier messages for that actor go first */
   const say = (envelope: Envelope, to = 0): boolean => {
     offers.get(to)?.precede()
-    return push({
-      to,
-      payload: NOTHING,
-      envelope() {
-        const numbered = [...envelope, ++lastNumber]
-        log.push(numbered)
-        return numbered
-      },
-    })
+    return push({ to, payload: NOTHING, envelope: () => numbered(envelope) })
   }
   const watches = watchesOf(page, say)
 
@@ -311,6 +344,10 @@ export function serverOf(
         break
       case TERMINATED:
         once(third, () => watches.terminated(id, second))
+        break
+      case FINISHING:
+        // A page takes messages without credit anyway.
+        once(to, () => {})
         break
       case PING:
         send([[PONG]])

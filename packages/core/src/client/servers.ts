@@ -74,13 +74,11 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     if (nodeUid.startsWith(page.uid)) return page.known.get(uid)?.ref ?? goneRef(page, path, uid)
     // A server is dialled only when there is something to send.
     const server = (): Server => servers.get(nodeUid) ?? begin({ uid: nodeUid, name: '', address })
-    const ref = new PageRef<never>(
+    const ref: AnyRef = new PageRef<never>(
       page,
       {
-        put(queued) {
-          server().tell(uid, ref, queued)
-          return true
-        },
+        reportsRejections: true,
+        put: (queued) => server().tell(uid, ref, queued),
         offer: (queued, offer) => server().offer(uid, ref, queued, offer),
         addWatcher: (watcher) => server().watch(uid, watcher),
         removeWatcher: (watcher) => server().unwatch(watcher),
@@ -289,6 +287,9 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
         })
       }),
     async close() {
+      // Without a backlog the goodbye leaves in this task, which may be the last one of the page.
+      const behind = [...servers.values()].filter((server) => server.needsFinishing)
+      if (behind.length > 0) await Promise.all(behind.map((server) => server.finish()))
       isClosed = true
       for (const server of servers.values()) server.leave()
       // Other listeners of `pagehide` may still tell something. Then this never goes on.

@@ -26,8 +26,10 @@ export const CHUNK: typeof Kind.chunk = 11
 export const JOIN: typeof Kind.join = 12
 export const CREDIT: typeof Kind.credit = 13
 export const ROOM: typeof Kind.room = 20
+export const FINISHING: typeof Kind.finishing = 23
 
 export const ROOM_REPORTS: typeof Feature.roomReports = 128
+export const MAY_FINISH: typeof Feature.finishing = 1024
 
 /** In a credit: see {@link Everybody}. */
 export const EVERYBODY: typeof Everybody = -1

@@ -15,6 +15,7 @@ import { Introductions } from './handshake/greeting.ts'
 import { Reconciliation } from './handshake/reconciliation.ts'
 import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
+import { finishSending, needsFinishing } from './outbound/finishing.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
 import { WaitGraph } from './outbound/wait-graph.ts'
 import { ClientMemory } from './peers/association.ts'
@@ -219,6 +220,12 @@ export class Remoting implements RemotingContext {
     this.#acceptor.revoke(revoked, atMs)
     for (const session of this.sessions)
       if (session.admittedMs <= atMs && isRevoked(session.caller!, revoked)) session.revoke()
+  }
+
+  /** Sends the messages that a goodbye would leave behind. @returns null if there are none */
+  finishSending(): Promise<unknown> | null {
+    const behind = this.runs.book.all.filter(needsFinishing)
+    return behind.length === 0 ? null : Promise.all(behind.map((one) => finishSending(one, this.node)))
   }
 
   async close(): Promise<void> {

@@ -475,7 +475,7 @@ slowTest('10,000 offered messages arrive in order over a slow link, and none is 
   await world.stop()
 })
 
-test('offers without a link wait for room behind 4,096 messages, and tells do not take their room', async (t) => {
+test('offers without a link wait for room behind 4,096 messages, and a later tell follows them', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
   const { ref, noted } = recorder(a)
@@ -485,23 +485,20 @@ test('offers without a link wait for room behind 4,096 messages, and tells do no
   for (let n = 0; n < ROOM; n++) await remote.offer('note', n)
   const settled: number[] = []
   for (let n = ROOM; n < ROOM + 3; n++) void remote.offer('note', n).then(() => settled.push(n))
-  remote.tell('note', -1)
   await world.time.settle()
   t.deepEqual(settled, [])
+  t.true(remote.tell('note', ROOM + 3))
 
   world.network.restore(A, B)
-  await world.until('all of them', () => noted.length === ROOM + 3, 2_000)
+  await world.until('all of them', () => noted.length === ROOM + 4, 2_000)
 
   t.deepEqual(settled, [ROOM, ROOM + 1, ROOM + 2])
   t.true(noted.every((number, i) => number === i))
-  t.deepEqual(
-    eventsOf(b, 'dead-letter').map(({ reason, payload }) => [reason, payload]),
-    [['outbound-full', -1]],
-  )
+  t.deepEqual(eventsOf(b, 'dead-letter'), [])
   await world.stop()
 })
 
-test('a small tell does not take the room that a large offer waits for', async (t) => {
+test('a small tell does not overtake a large offer that waits', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
   const sizes: number[] = []
@@ -516,13 +513,10 @@ test('a small tell does not take the room that a large offer waits for', async (
 
   world.network.restore(A, B)
   await world.during(Promise.all([large, small]))
-  await world.until('all of them', () => sizes.length === 9, 2_000)
+  await world.until('all of them', () => sizes.length === 10, 2_000)
 
-  t.deepEqual(sizes.slice(7), [2 * MIB, 2])
-  t.deepEqual(
-    eventsOf(b, 'dead-letter').map(({ reason, payload }) => [reason, payload]),
-    [['outbound-full', new Uint8Array(1)]],
-  )
+  t.deepEqual(sizes.slice(7), [2 * MIB, 1, 2])
+  t.deepEqual(eventsOf(b, 'dead-letter'), [])
   await world.stop()
 })
 

@@ -44,7 +44,7 @@ type Source = Ref<Record<string, Output<unknown>>>
 export interface ObserveOptions {
   /**
    * Called at each gap in the values. Throw the error to end the subscription there, or return to accept the loss. Default: the
-   * first gap logs a warning, and the subscription ends with {@link ValuesLostError} instead of completing.
+   * subscription ends with {@link ValuesLostError} at the first gap.
    */
   readonly onLost?: (error: ValuesLostError) => void
 }
@@ -60,8 +60,8 @@ export interface ObserveOptions {
  * {@link ActorEndedError} when the actor fails for good, is killed, has ended before, or its node is down; with the error of
  * the output; and with {@link AskError} when the actor has no such output. It continues over restarts of the actor.
  *
- * Values arrive in order, each at most once. Between nodes, a lost connection or a full send queue loses values. The
- * subscription then continues, but ends with {@link ValuesLostError} instead of completing; see `onLost`.
+ * Values arrive in order, each at most once. Between nodes, a lost connection or an exceeded budget loses values. The
+ * subscription then ends with {@link ValuesLostError}, without waiting for a later value; see `onLost`.
  *
  * If `ref` forwards to another actor, as that of a singleton does, the subscription is bound to that actor. It errors when that
  * one ends and `ref` does not, as in a handover.
@@ -127,8 +127,6 @@ class Observation {
   readonly #onLost: ObserveOptions['onLost']
   /** The number of the next value. */
   #expected = 0
-  /** The values that were lost without `onLost`. Null if their number is unknown. */
-  #lost: number | null = 0
   /** Whether the target's stop must come with a total. A publisher that sends none says so in its reply. */
   #awaitsTotal = false
   #hasLastTotal = false
@@ -288,12 +286,8 @@ class Observation {
   #lose(count: number | null): void {
     if (this.#over) return
     const error = new ValuesLostError(String(this.#target), this.#name, count)
-    if (this.#onLost === undefined) {
-      if (this.#lost === 0) this.#system.log.warn(error.message)
-      this.#lost = count === null || this.#lost === null ? null : this.#lost + count
-      return
-    }
     try {
+      if (this.#onLost === undefined) throw error
       this.#onLost(error)
     } catch (thrown) {
       // Not `#fail`: the publisher continues until it is asked to stop.
@@ -326,8 +320,7 @@ class Observation {
 
   #complete(): void {
     this.#over = true
-    if (this.#lost === 0) this.#subscriber.complete()
-    else this.#subscriber.error(new ValuesLostError(String(this.#target), this.#name, this.#lost))
+    this.#subscriber.complete()
   }
 
   #fail(error: Error): void {
@@ -392,7 +385,7 @@ export interface IntoOptions<P> {
  * `ctx.onStop(() => subscription.unsubscribe())`. There is no backpressure: a fast source fills the mailbox. `next`
  * throws {@link NotSerializableError} as `tell` does, for a value that cannot be encoded for another node.
  *
- * Lost values become dead letters. If a local mailbox has rejected any, `error` gets a {@link ValuesLostError} instead of `complete`.
+ * Lost values become dead letters. If `tell` has rejected any, `error` gets a {@link ValuesLostError} instead of `complete`.
  *
  * @param name the message, whose payload is the value; a message without a payload accepts any value
  * @throws {UnknownOptionError | InvalidOptionError} for options that are wrong
@@ -414,7 +407,7 @@ export function into(
     if (ref.tell(name, value)) return
     rejected++
     // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
-    innerRef(ref).deliver(name, value, null)
+    if (!innerRef(ref).reportsRejections) innerRef(ref).deliver(name, value, null)
   }
   const end = (message: string, payload?: Error): void => {
     if (ref.tell(message, payload)) return

@@ -105,7 +105,7 @@ export interface Publisher<T> extends Observer<T> {
  * })
  * ```
  * An observer on another node gets an error, and no more values, after a value that cannot be encoded. Observers stay over a
- * restart of the actor. There is no backpressure: values that are published faster than the connection sends them become dead
+ * restart of the actor. There is no backpressure: values beyond the budget for the observer's node become dead
  * letters of reason `outbound-full`, and the observer is told how many it has lost.
  *
  * @throws {UnknownOptionError | InvalidOptionError} for options that are wrong
@@ -130,6 +130,9 @@ class Observing {
   readonly isNumbered: boolean
   #sent = 0
   #end: Total['end'] = null
+  /** Whether a message was rejected, and no later one has the number that shows it. */
+  #hasGap = false
+  #isOffering = false
 
   constructor(ref: Ref<OutputObserver<unknown>>, isNumbered: boolean) {
     this.ref = ref as Ref<NumberedObserver>
@@ -138,17 +141,41 @@ class Observing {
 
   /** @throws {NotSerializableError | FrameTooLargeError} */
   next(value: unknown): void {
-    if (!this.isNumbered || !this.#tellNumbered(value)) this.ref.tell('next', value)
+    const isQueued = this.isNumbered ? this.#tellNumbered(value) : this.ref.tell('next', value)
     this.#sent++
+    this.#told(isQueued)
   }
 
-  /** @returns false if it cannot be encoded. Without its number, the value may fit a limit, or fails with its own path */
   #tellNumbered(value: unknown): boolean {
     try {
       return this.ref.tell('item', [this.#sent, value])
     } catch {
-      return false
+      // Without its number, the value may fit a limit, or fails with its own path. It must not hide an earlier gap.
+      if (this.#hasGap) this.ref.tell('total', { sent: this.#sent, end: null })
+      return this.ref.tell('next', value)
     }
+  }
+
+  #told(isQueued: boolean): void {
+    this.#hasGap = !isQueued
+    if (this.#hasGap && !this.#isOffering) void this.#revealGaps()
+  }
+
+  /** No later value may follow, so the total waits for room. After a lost connection, the observer asks for it. */
+  async #revealGaps(): Promise<void> {
+    this.#isOffering = true
+    // One total covers all losses of this turn.
+    await undefined
+    while (this.#hasGap && this.#end === null) {
+      this.#hasGap = false
+      await this.#offerTotal()
+    }
+    this.#isOffering = false
+  }
+
+  #offerTotal(): Promise<void> {
+    const total = { sent: this.#sent, end: this.#end }
+    return this.ref.offer('total', total, { timeoutMs: Number.POSITIVE_INFINITY }).catch(() => {})
   }
 
   end(end: End | 'terminated'): void {
@@ -160,10 +187,8 @@ class Observing {
 
   /** An observer asks for the total again after each reconnection. */
   sendTotal(): void {
-    const total = { sent: this.#sent, end: this.#end }
-    if (this.#end === null) this.ref.tell('total', total)
-    // No later value would reveal the loss of the end, so it waits for room.
-    else this.ref.offer('total', total, { timeoutMs: Number.POSITIVE_INFINITY }).catch(() => {})
+    if (this.#end === null) this.#told(this.ref.tell('total', { sent: this.#sent, end: null }))
+    else void this.#offerTotal()
   }
 }
 

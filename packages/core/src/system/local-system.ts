@@ -97,6 +97,8 @@ interface Remote {
   census(): Census | null
   refTo(parts: RefParts): AnyRef
   connect(address: string, timeoutMs: number): Promise<Peer>
+  /** Waits until the peers have the waiting messages, within time limits of its own. Null if none wait. */
+  finishSending(): Promise<unknown> | null
   /** Says goodbye to every peer and closes the transport. */
   close(): Promise<void>
 }
@@ -448,6 +450,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await phases.runBeforeActors(this.clock.now())
     await ended(this.#user)
     await phases.run('actors-stopped')
+    const sending = remote?.finishSending() ?? null
+    if (sending !== null) await sending
     if (remote !== null) await phases.attempt('connections', 'transport', () => remote.close())
     await phases.run('connections-closed')
     await this.#extensions.close((id, close) => phases.attempt('extensions', id, close))
@@ -589,8 +593,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#aside(() => this.#reports.undelivered(reason, target, name, payload, origin, cause))
   }
 
-  forwardRejected(target: string, name: string): void {
-    this.#aside(() => this.#reports.forwardRejected(target, name))
+  dropped(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void {
+    if (origin?.remainingMs() == null) this.#reports.dropped(reason, target, name)
+    this.undelivered(reason, target, name, payload, origin)
   }
 
   /** For the asker of `message`, who would otherwise look for a fault of the actor; undefined unless this node stops. */

@@ -11,8 +11,9 @@ import {
   type LogSink,
   loggerFor,
 } from '../actor/logger.ts'
-import { describe, toError } from '../errors.ts'
+import { toError } from '../errors.ts'
 import type { PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
+import { lossWarning } from '../remoting/wire/budget.ts'
 import type { Clock } from '../runtime/runtime.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
 import { SystemEvents } from './events.ts'
@@ -43,11 +44,6 @@ export class Reports {
     this.#actors.threw(line, error)
   }
 
-  forwardRejected(path: string, name: string): void {
-    const line = `its mailbox is full, so the forwarded tell ${describe(name)} is a dead letter`
-    this.#actors.write('forward-rejected', 'warn', path, line, '')
-  }
-
   backlog(path: string, queued: number): void {
     const line =
       `its mailbox has grown to ${queued} messages, because they arrive faster than the actor handles them; ` +
@@ -70,6 +66,12 @@ export class Reports {
     this.counters.deadLetter(reason)
     if (reason === 'unhandled' && !awaited) this.#logUnhandled(target, name)
     this.events.emit({ type: 'dead-letter', reason, target, message: name, payload })
+  }
+
+  /** The library's own messages begin with `$`. Their senders repeat them, or expect their loss with a node. */
+  dropped(reason: DeadLetterReason, target: string, name: string): void {
+    if (reason === 'mailbox-full' || !name.startsWith('$'))
+      this.#actors.write(reason, 'warn', '/', lossWarning(reason, target, name), '')
   }
 
   report(event: CellEvent): void {

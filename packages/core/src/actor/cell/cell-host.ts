@@ -49,8 +49,8 @@ export interface CellHost {
   mailboxGrew(actor: { readonly path: string; readonly queued: number }, mark: number): void
   /** Reports an undeliverable message as a dead letter, or rejects its ask. */
   undelivered(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void
-  /** Logs that a full mailbox has rejected a forwarded tell, for which its sender has got true. */
-  forwardRejected(target: string, name: string): void
+  /** Like `undelivered`, for a message that the runtime drops on its way to a running actor. The loss of a tell is logged. */
+  dropped(reason: DeadLetterReason, target: string, name: string, payload: unknown, origin: Origin | null): void
   report(event: CellEvent): void
   /** Reports an answer to an ask that has been over since `endedMs` of the clock. */
   answeredLate(target: string, message: string, endedMs: number): void
@@ -104,7 +104,7 @@ type LocalTargetHost =
   | 'waits'
   | 'exported'
   | 'undelivered'
-  | 'forwardRejected'
+  | 'dropped'
   | 'answeredLate'
   | 'unawaited'
 

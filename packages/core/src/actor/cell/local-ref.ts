@@ -127,10 +127,8 @@ export class LocalRef<P> extends ActorRef<P> {
       asked.begun = false
     }
     // Callers of `deliver` cannot handle a rejected message.
-    if (!target.enqueue(headOf(name, origin), payload)) {
-      target.host.undelivered('mailbox-full', this.path, name, payload, origin)
-      target.host.forwardRejected(this.path, name)
-    }
+    if (!target.enqueue(headOf(name, origin), payload))
+      target.host.dropped('mailbox-full', this.path, name, payload, origin)
     if (asked !== null && asked.at?.newestAsk != null) target.host.waits?.asked(asked)
   }
 

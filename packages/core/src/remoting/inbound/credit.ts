@@ -3,6 +3,7 @@ import type { CellHost, LocalTarget } from '../../actor/cell/cell-host.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../outbound/lanes.ts'
+import { CLIENT_BUDGET_BYTES, NODE_BUDGET_BYTES, OVERHEAD_BYTES } from '../wire/budget.ts'
 import { chosenKey, type Envelope, EVERYBODY, Kind } from '../wire/envelopes.ts'
 import { type Inflow, RoomReports } from './room.ts'
 
@@ -19,11 +20,11 @@ const MARK_ACCOUNTS: number = MAX_LANES / 8
 /** Less credit than an eighth of a window, or for fewer actors than this, goes with the next frame. */
 const WORTH_ACCOUNTS = 64
 
-/** Maximum of unhandled messages of one peer for all actors, and of their bytes; then its messages are dead letters. */
-const MAX_BYTES = 64 * 1024 * 1024
-const MAX_MESSAGES = 262_144
-/** A node's offers have resolved at their sender, so they are dead letters only at this multiple of those limits. */
-const OFFER_HEADROOM = 4
+/** And behind so many bytes for all actors, each message with its overhead, so that handled ones do not use up the sender's budget. */
+const MARK_ALL_BYTES: number = CLIENT_BUDGET_BYTES / 8
+
+/** The messages of a peer may exceed its budget by this much, because arrays and maps grow when they are decoded. */
+const DECODING_BYTES = 32 * 1024 * 1024
 /** Approximate memory of an array or a map, in bytes. An empty one is a byte on the wire. */
 const OBJECT_BYTES = 64
 
@@ -91,6 +92,10 @@ export class CreditLedger {
   #extra = 0
   /** Number of accounts with messages since their last marker. */
   #unmarkedAccounts = 0
+  /** The bytes that have arrived since all accounts were marked. */
+  #sinceMarkAllBytes = 0
+  /** The peer is about to stop, and may exceed its windows. */
+  isFinishing = false
   /** Counts the messages of all clients. Null if the peer is a node. */
   #clients: ClientLoad | null = null
   /** This run of the peer is down. */
@@ -123,12 +128,16 @@ export class CreditLedger {
 
   /**
    * Whether too many messages of the peer wait, or too many of all clients for this actor. Then new ones are dead
-   * letters.
+   * letters. A peer that keeps its budget gets there only if its payloads grow a lot when they are decoded.
    */
-  isFullFor(to: number, isOfferOfNode = false): boolean {
-    const factor = isOfferOfNode ? OFFER_HEADROOM : 1
-    if (this.#owed > factor * MAX_MESSAGES || this.#owedBytes + this.#extra > factor * MAX_BYTES) return true
-    return this.#clients?.isFull(to, this.#owedBytes) === true
+  isFullFor(to: number): boolean {
+    const maxBytes = this.#budgetBytes + DECODING_BYTES
+    if (this.#owed * OVERHEAD_BYTES > maxBytes || this.#owedBytes + this.#extra > maxBytes) return true
+    return this.#clients?.isFull(to, this.#owedBytes, this.isFinishing) === true
+  }
+
+  get #budgetBytes(): number {
+    return this.#clients === null ? NODE_BUDGET_BYTES : CLIENT_BUDGET_BYTES
   }
 
   /**
@@ -141,7 +150,7 @@ export class CreditLedger {
     if (account === null || account.to !== to) {
       account = this.#accounts.get(chosenKey(to)) ?? null
       if (account === null) {
-        if (this.#accounts.size >= MAX_LANES) {
+        if (this.#accounts.size >= (this.isFinishing ? this.#budgetBytes / OVERHEAD_BYTES : MAX_LANES)) {
           throw new MalformedFrameError(
             `the peer sent messages to more than ${MAX_LANES.toLocaleString('en')} actors without flow-control credit`,
           )
@@ -151,7 +160,7 @@ export class CreditLedger {
       }
       this.#last = account
     }
-    if (account.owed >= WINDOW_MESSAGES || account.owedBytes >= WINDOW_BYTES) {
+    if ((account.owed >= WINDOW_MESSAGES || account.owedBytes >= WINDOW_BYTES) && !this.isFinishing) {
       throw new MalformedFrameError(`the peer sent a message to actor ${to} without flow-control credit`)
     }
     account.owed++
@@ -211,10 +220,11 @@ export class CreditLedger {
     if (target !== null) account.target = target
     if (account.unmarked++ === 0) this.#unmarkedAccounts++
     account.unmarkedBytes += payloadBytes
+    this.#sinceMarkAllBytes += payloadBytes + OVERHEAD_BYTES
     // An offer may be queued after the end of its peer, and then no later marker follows.
     const isDue = this.#isClosed || account.unmarked >= MARK_MESSAGES || account.unmarkedBytes >= MARK_BYTES
     if (isDue) this.#mark(account)
-    else if (this.#unmarkedAccounts >= MARK_ACCOUNTS) this.#markAll()
+    else if (this.#unmarkedAccounts >= MARK_ACCOUNTS || this.#sinceMarkAllBytes >= MARK_ALL_BYTES) this.#markAll()
     else this.#rest ??= this.#host.timers.after(REST_MS, () => this.#markAll())
   }
 
@@ -317,6 +327,7 @@ export class CreditLedger {
   #markAll(): void {
     this.#rest?.cancel()
     this.#rest = null
+    this.#sinceMarkAllBytes = 0
     for (const account of this.#accounts.values()) if (account.unmarked > 0) this.#mark(account)
     if (this.#standing.length === 0) return
     this.#isStandingUrgent = true
@@ -357,9 +368,9 @@ export class ClientLoad {
     this.#mostBytes = mostBytes
   }
 
-  /** Whether a client with `ownBytes` waiting may send no more to that actor. */
-  isFull(to: number, ownBytes: number): boolean {
-    if ((this.#bytes.get(to) ?? 0) >= MAX_CLIENT_BYTES) return true
+  /** Whether a client with `ownBytes` waiting may send no more to that actor. One that is about to stop brings its whole budget. */
+  isFull(to: number, ownBytes: number, isFinishing: boolean): boolean {
+    if ((this.#bytes.get(to) ?? 0) >= (isFinishing ? CLIENT_BUDGET_BYTES : MAX_CLIENT_BYTES)) return true
     return this.#totalBytes >= (ownBytes < SMALL_BYTES ? 2 * this.#mostBytes : this.#mostBytes)
   }
 

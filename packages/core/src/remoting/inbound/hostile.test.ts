@@ -474,18 +474,18 @@ slowTest('the number of lost clients that a server waits for is limited', async 
 })
 
 slowTest(
-  '64 MiB of one peer wait for slow actors, further messages are dead letters, and the link stays open',
+  '288 MiB of one peer wait for slow actors, further messages are dead letters, and the link stays open [release]',
   async (t) => {
-    const { world, a, uids, link } = await nodeWithStuckActors(40)
+    const { world, a, uids, link } = await nodeWithStuckActors(80)
     const large = cbor(new Uint8Array(128 * 1024))
-    // Each stays within its window of 32 times 128 KiB, and all together send 70 MiB.
-    const sent = 40 * 14
-    await flood(world, link, sent, (n) => [Kind.tell, uids[n % 40], 'take', large])
+    // Each stays within its window of 32 times 128 KiB, and all together send 300 MiB.
+    const sent = 80 * 30
+    await flood(world, link, sent, (n) => [Kind.tell, uids[n % 80], 'take', large])
 
     t.is(link.ended, null)
     const dead = eventsOf(a, 'dead-letter').filter(({ reason }) => reason === 'mailbox-full').length
     const waiting = (sent - dead) * large.length
-    t.true(waiting <= 64 * 1024 * 1024 && waiting > 64 * 1024 * 1024 - large.length, `${waiting} bytes wait`)
+    t.true(waiting <= 288 * 1024 * 1024 && waiting > 288 * 1024 * 1024 - large.length, `${waiting} bytes wait`)
     await world.stop()
   },
 )
@@ -535,18 +535,6 @@ slowTest('64 MiB of all clients wait for one actor, also if each client reconnec
   for (const uid of [uids[1], uids[1], uids[0]]) other.batch([Kind.tell, uid, 'take', large])
   await world.time.advance(1)
   t.is(dead(), before + 1)
-  await world.stop()
-})
-
-slowTest('messages that are small on the wire and large in memory count by their size in memory', async (t) => {
-  const { world, a, uids, link } = await nodeWithStuckActors(40)
-  const dense = Uint8Array.from([0x9a, 0, 0, 0x40, 0, ...new Array<number>(0x4000).fill(0xa0)])
-  await flood(world, link, 120, (n) => [Kind.tell, uids[n % 40], 'take', dense])
-
-  t.is(link.ended, null)
-  const dead = eventsOf(a, 'dead-letter').filter(({ reason }) => reason === 'mailbox-full').length
-  // Each has 16,384 empty maps, which take a megabyte.
-  t.true(120 - dead <= 64, `${120 - dead} wait`)
   await world.stop()
 })
 

@@ -107,6 +107,10 @@ export class Receiver {
         return void this.#once(envelope[2], () => watches.unwatchedBy(envelope[1]))
       case Kind.terminated:
         return void this.#once(envelope[3], () => this.#inOrder(() => watches.terminated(envelope[1], envelope[2])))
+      case Kind.finishing:
+        return void this.#once(envelope[1], () => {
+          this.#credit.isFinishing = true
+        })
       case Kind.ping:
         return void link.asked()
       case Kind.pong:
@@ -261,8 +265,8 @@ export class Receiver {
     const payload = cbor.decodePart(encoded, this.#scope.resolveRef, true)
     const { objects } = cbor
     if (target === null || account === null || this.#credit.isFullFor(account.to)) {
-      const reason = target === null ? whyNoTarget(isMessage, to) : 'mailbox-full'
-      node.undelivered(reason, this.#scope.nameOf(to), name, payload, origin)
+      if (target === null) node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, origin)
+      else node.dropped('mailbox-full', this.#scope.nameOf(to), name, payload, origin)
       return void drop(objects)
     }
     const head = session.caller === null ? (origin ?? name) : headBy(session.caller, name, origin)
@@ -294,11 +298,11 @@ export class Receiver {
     sizeBytes: number,
     objects: number,
   ): void {
-    const hasRoom = !this.#credit.isFullFor(account.to, isOffered && !this.#scope.isStranger)
+    const hasRoom = !this.#credit.isFullFor(account.to)
     if (hasRoom && isOffered) return void this.#offer(target, head, payload, account, sizeBytes, objects)
     if (isOffered) this.#credit.offerEnded(account)
     const isKept = hasRoom && target.enqueue(head, payload)
-    if (!isKept) this.#remoting.node.undelivered('mailbox-full', target.path, nameOf(head), payload, originOf(head))
+    if (!isKept) this.#remoting.node.dropped('mailbox-full', target.path, nameOf(head), payload, originOf(head))
     this.#credit.queued(account, sizeBytes, objects, target, isKept)
   }
 

@@ -21,7 +21,6 @@ import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/ne
 const A = 'memory://a'
 const B = 'memory://b'
 const WINDOW = 4_096
-const HALF = 2_048
 const KIB = 1024
 
 interface Slow {
@@ -162,32 +161,23 @@ test('a slow actor does not delay tells, asks and system messages to others', as
   t.deepEqual(quick.noted, [1, 2])
   const other = recorder(b)
   t.truthy(await world.lend(other.ref, b, a))
-  const error = await t.throwsAsync(world.during(remote.ask('ask', 1), 0), { instanceOf: AskError })
-  t.like(error, { outcome: 'not-sent', reason: 'outbound-full' })
+  const error = await t.throwsAsync(world.during(remote.ask('ask', 1, { timeoutMs: 10 })), { instanceOf: AskError })
+  t.like(error, { outcome: 'not-sent', reason: 'timeout' })
   await world.stop()
 })
 
-slowTest(
-  'behind the 4,096 messages of a slow actor 2,048 wait at the sender, and further ones are dead letters',
-  async (t) => {
-    const { world, a, b, done, remote } = await pair(1)
-    for (let n = 0; n < 10_000; n++) {
-      remote.tell('work', n)
-      if (n % 500 === 499) await world.time.advance(0)
-    }
-    const letters = eventsOf(b, 'dead-letter')
-    t.true(letters.every(({ reason }) => reason === 'outbound-full'))
-    t.true(letters.length >= 10_000 - WINDOW - HALF - 500)
-    t.like(b.system.stats().remote, { sent: WINDOW, queued: 10_000 - WINDOW - letters.length })
-    t.like(a.system.stats().remote, { received: WINDOW })
+slowTest('the messages behind the 4,096 of a slow actor wait at the sender', async (t) => {
+  const { world, a, b, done, remote } = await pair(1)
+  for (let n = 0; n < 7_000; n++) remote.tell('work', n)
+  await world.time.advance(0)
+  t.like(b.system.stats().remote, { sent: WINDOW, queued: 7_000 - WINDOW })
+  t.like(a.system.stats().remote, { received: WINDOW })
 
-    await world.until('all the others', () => done.length === 10_000 - letters.length)
-    t.is(b.system.stats().deadLetters['outbound-full'], letters.length)
-    t.true(done.every((n, i) => i === 0 || n > done[i - 1]!))
-    t.like(b.system.stats().remote, { sent: done.length, queued: 0, queuedBytes: 0 })
-    await world.stop()
-  },
-)
+  await world.until('all the others', () => done.length === 7_000)
+  t.true(done.every((n, i) => n === i))
+  t.like(b.system.stats().remote, { sent: done.length, queued: 0, queuedBytes: 0 })
+  await world.stop()
+})
 
 slowTest('answers and notices need no credit, so two nodes whose actors flood each other keep answering', async (t) => {
   const world = new World()
@@ -335,12 +325,11 @@ for (const kind of ['page', 'client'] as const)
     await world.stop()
   })
 
-/** Maximum of unhandled messages for one actor, and of those that wait at the sender. */
+/** Maximum of unhandled messages for one actor. */
 const BATCH = 4_096
-const MAX_AT_SENDER = 2_048
-const SECONDS = times(10, 30)
-const PAYLOAD = new Uint8Array(200)
-/** The limit holds for each kind of message. */
+const SECONDS = times(5, 30)
+/** Large enough that the tells exceed the budget within two seconds. */
+const PAYLOAD = new Uint8Array(40_000)
 const SENT_EACH_MS = 4
 
 interface SlowMotion {
@@ -376,7 +365,6 @@ slowTest(
     let asks = 0
     let full = 0
     let late = 0
-    let mostQueued = 0
     let mostBytes = 0
     let mostWaiting = 0
     let mostPingMs = 0
@@ -403,8 +391,7 @@ slowTest(
         void toQuick.ask('echo', ms).then(() => {
           mostPingMs = Math.max(mostPingMs, world.time.clock.now() - beforeMs)
         })
-        const { queued = 0, queuedBytes = 0 } = b.system.stats().remote ?? {}
-        mostQueued = Math.max(mostQueued, queued)
+        const { queuedBytes = 0 } = b.system.stats().remote ?? {}
         mostBytes = Math.max(mostBytes, queuedBytes)
         mostWaiting = Math.max(mostWaiting, a.system.inspect({ below: slow.path }).actors[0]!.queued)
       }
@@ -425,8 +412,7 @@ slowTest(
     t.is(asks, answered + full + late)
     t.true(letters > told / 2)
     t.true(handled > 300 * SECONDS)
-    t.true(mostQueued <= MAX_AT_SENDER + SENT_EACH_MS, `${mostQueued} waited at the sender`)
-    t.true(mostBytes < 8 * 1024 * 1024)
+    t.true(mostBytes < 256 * 1024 * 1024)
     t.true(mostWaiting <= BATCH + 8, `${mostWaiting} waited at the receiver`)
     t.true(mostPingMs <= 2, `another actor took ${mostPingMs} ms`)
     for (const node of [a, b]) {
@@ -467,7 +453,7 @@ async function connectedStore(
   return { world, a, b, store, sizes }
 }
 
-test('4,096 messages wait while there is no link, and further ones are dead letters', async (t) => {
+test('messages wait while there is no link', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
   const { ref, noted } = recorder(a)
@@ -476,44 +462,14 @@ test('4,096 messages wait while there is no link, and further ones are dead lett
   await world.time.advance(5)
 
   for (let i = 0; i < 5_000; i++) remote.tell('note', i)
-  const error = await t.throwsAsync(world.during(remote.ask('echo', 1), 0), { instanceOf: AskError })
-  t.like(error, { outcome: 'not-sent', reason: 'outbound-full' })
   world.network.restore(A, B)
-  await world.until('all of them', () => noted.length === 4096, 2_000)
-  await world.time.advance(100)
+  await world.until('all of them', () => noted.length === 5_000, 2_000)
 
-  const letters = eventsOf(b, 'dead-letter').filter(({ message }) => message === 'note')
-  t.deepEqual(
-    noted,
-    Array.from({ length: 4096 }, (_, i) => i),
-  )
-  t.deepEqual(
-    letters.map(({ reason, payload }) => [reason, payload]),
-    Array.from({ length: 904 }, (_, i) => ['outbound-full', 4096 + i]),
-  )
+  t.true(noted.every((n, i) => n === i))
   t.is(await world.during(remote.ask('echo', 7)), 7)
   const { ref: late } = recorder(b)
   b.system.register(Recorder, late)
   t.is((await world.during(a.system.find(Recorder), 100)).id, late.id)
-  await world.stop()
-})
-
-slowTest('8 MiB wait while there is no link, and 32 MiB of large messages beside them', async (t) => {
-  const { world, b, store, sizes } = await connectedStore()
-  world.network.cut(A, B)
-  await world.time.advance(5)
-  for (let i = 0; i < 10; i++) store.tell('put', new Uint8Array(MIB))
-  world.network.restore(A, B)
-  await world.until('all of them', () => sizes.length === 7, 2_000)
-  t.is(eventsOf(b, 'dead-letter').length, 3)
-
-  world.network.cut(A, B)
-  await world.time.advance(5)
-  for (const size of [2, 12 * MIB, 1, 12 * MIB, 12 * MIB]) store.tell('put', new Uint8Array(size))
-  world.network.restore(A, B)
-  await world.until('the large ones', () => sizes.length === 11, 2_000)
-  t.deepEqual(sizes.slice(7), [2, 12 * MIB, 1, 12 * MIB])
-  t.is(eventsOf(b, 'dead-letter').length, 4)
   await world.stop()
 })
 

@@ -19,6 +19,10 @@ export class Lanes {
   #hasEarlier = false
   /** The last lane: messages come in bursts. */
   #last: Lane | null = null
+  /** Lanes beyond `MAX_LANES`, the oldest first. Their messages wait until other lanes are removed. */
+  readonly #unopened = new Ring<Lane>()
+  #opened = 0
+  readonly inFlight: InFlight = { messages: 0, payloadBytes: 0, ignoresCredit: false }
 
   get hasReady(): boolean {
     return this.#ready.size > 0
@@ -26,6 +30,19 @@ export class Lanes {
 
   get all(): Iterable<Lane> {
     return this.#byTo.values()
+  }
+
+  /** The payloads that wait for slow actors, and not for the link, in bytes. O(lanes with waiting messages). */
+  get stalledBytes(): number {
+    let bytes = 0
+    for (const lane of this.#held) if (!lane.hasCredit) bytes += lane.queuedBytes
+    return bytes
+  }
+
+  /** Lets all waiting messages leave, because the peer has been told that this node is about to stop. */
+  ignoreCredit(): void {
+    this.inFlight.ignoresCredit = true
+    for (const lane of this.#held) this.changed(lane)
   }
 
   /** Messages wait in a lane, or a large one is being sent. */
@@ -49,14 +66,34 @@ export class Lanes {
   of(to: To): Lane {
     const last = this.#last
     if (last !== null && last.to === to) return last
-    const lane = this.#byTo.get(keyOf(to)) ?? this.#byTo.getOrInsert(keyOf(to), new Lane(to))
+    const lane = this.#byTo.get(keyOf(to)) ?? this.#add(to)
     this.#last = lane
     return lane
   }
 
-  /** Whether there are too many lanes to use another one. */
-  hasNoRoomFor(lane: Lane): boolean {
-    return this.#byTo.size > MAX_LANES && lane.isCounted && lane.sent === 0 && lane.queued === 0
+  #add(to: To): Lane {
+    const lane = new Lane(to, this.inFlight)
+    this.#byTo.set(keyOf(to), lane)
+    if (this.#opened < MAX_LANES || !lane.isCounted) this.#open(lane)
+    else this.#unopened.push(lane)
+    return lane
+  }
+
+  #open(lane: Lane): void {
+    this.#opened++
+    lane.isOpen = true
+  }
+
+  #remove(lane: Lane): void {
+    this.#byTo.delete(keyOf(lane.to))
+    if (this.#last === lane) this.#last = null
+    if (lane.isOpen) this.#opened--
+    while (this.#opened < MAX_LANES && this.#unopened.size > 0) {
+      const next = this.#unopened.shift()!
+      if (this.known(next.to) !== next) continue
+      this.#open(next)
+      if (next.canGoOn) this.changed(next)
+    }
   }
 
   known(to: To): Lane | null {
@@ -78,10 +115,7 @@ export class Lanes {
       if (lane.isReady) return
       lane.isReady = true
       this.#ready.push(lane)
-    } else if (lane.isIdle && this.known(lane.to) === lane) {
-      this.#byTo.delete(keyOf(lane.to))
-      if (this.#last === lane) this.#last = null
-    }
+    } else if (lane.isIdle && this.known(lane.to) === lane) this.#remove(lane)
   }
 
   /**
@@ -135,9 +169,13 @@ export const WINDOW_BYTES = 4_194_304
 /** Maximum of actors with unhandled messages from one node. Both sides keep some state for each. */
 export const MAX_LANES = 65_536
 
-/** Messages to one slow actor may fill half of the send queue. */
-const MAX_PARKED = 2_048
-export const MAX_PARKED_BYTES = 4_194_304
+/** The messages of all lanes of a peer that were sent, and are not reported as handled. */
+export interface InFlight {
+  messages: number
+  payloadBytes: number
+  /** Whether waiting messages may exceed their windows. */
+  ignoresCredit: boolean
+}
 
 /** A message, or a notice that must not overtake earlier messages. */
 export interface Parked {
@@ -157,20 +195,24 @@ export class Lane {
   /** Messages in the send queue. */
   queued = 0
   queuedBytes = 0
+  /** @see AskLimit */
+  askWeight = 0
   /** A large message is being sent in pieces, or is about to be. Later ones wait. */
   isBusy = false
   /** Listed as a lane whose messages can be sent. */
   isReady = false
+  /** False while `MAX_LANES` other lanes are in use. */
+  isOpen = false
+  readonly #inFlight: InFlight
   /** Waiting messages and notices in order. Null for most lanes. */
   #parked: Ring<Parked> | null = null
-  #parkedMessages = 0
-  #parkedBytes = 0
   /** Offers that wait until the actor keeps up. Null before the first. */
   offers: OfferLine | null = null
   #window: OfferWindow | null = null
 
-  constructor(to: To) {
+  constructor(to: To, inFlight: InFlight) {
     this.to = to
+    this.#inFlight = inFlight
   }
 
   /** Whether flow control applies. Services of the runtime, which are addressed by path, have none. */
@@ -179,7 +221,17 @@ export class Lane {
   }
 
   get hasCredit(): boolean {
-    return this.sent < WINDOW_MESSAGES && this.sentBytes < WINDOW_BYTES
+    return this.sent < WINDOW_MESSAGES && this.sentBytes < WINDOW_BYTES && this.isOpen
+  }
+
+  /** Whether flow control lets the next waiting message leave. */
+  get maySend(): boolean {
+    return this.hasCredit || !this.isCounted || this.#inFlight.ignoresCredit
+  }
+
+  /** Whether more than a window waits. Such a burst must not delay the messages to other actors. */
+  get hasBurst(): boolean {
+    return this.queued > WINDOW_MESSAGES || this.queuedBytes > WINDOW_BYTES
   }
 
   /** Whether new messages have to wait behind others. */
@@ -196,12 +248,7 @@ export class Lane {
   get canGoOn(): boolean {
     if (this.isBusy || this.#parked === null) return false
     const first = this.#parked.peek()
-    return first !== undefined && (first.isNotice || this.hasCredit)
-  }
-
-  /** No more messages may wait. Behind a large message they wait for the link, not for the actor, so only the queue limits them. */
-  get isFull(): boolean {
-    return !this.isBusy && (this.#parkedMessages >= MAX_PARKED || this.#parkedBytes >= MAX_PARKED_BYTES)
+    return first !== undefined && (first.isNotice || this.maySend)
   }
 
   /** The lane can be removed. */
@@ -231,32 +278,25 @@ export class Lane {
   park(item: Parked): void {
     this.#parked ??= new Ring()
     this.#parked.push(item)
-    this.#count(item, 1)
   }
 
   /** Takes the first waiting message. */
   next(): Parked | undefined {
-    const item = this.#parked?.shift()
-    if (item !== undefined) this.#count(item, -1)
-    return item
+    return this.#parked?.shift()
   }
 
   /** Removes some of the waiting messages. The others stay in order. */
   take(isWanted: (item: Parked) => boolean): Parked[] {
-    const taken = this.#parked?.takeOut(isWanted) ?? []
-    for (const item of taken) this.#count(item, -1)
-    return taken
+    return this.#parked?.takeOut(isWanted) ?? []
   }
 
   countSent(payloadBytes: number): void {
-    this.sent++
-    this.sentBytes += payloadBytes
+    this.#count(1, payloadBytes)
   }
 
   /** The message was not sent after all. */
   takeBack(payloadBytes: number): void {
-    this.sent--
-    this.sentBytes -= payloadBytes
+    this.#count(-1, -payloadBytes)
   }
 
   /**
@@ -273,8 +313,7 @@ export class Lane {
       return true
     }
     if (messages > this.sent || payloadBytes > this.sentBytes) return false
-    this.sent -= messages
-    this.sentBytes -= payloadBytes
+    this.#count(-messages, -payloadBytes)
     return true
   }
 
@@ -288,15 +327,15 @@ export class Lane {
   /** All other messages of earlier connections are handled or lost. */
   forgetEarlier(): void {
     this.#window?.forgetEarlier()
-    this.sent -= this.#earlier
-    this.sentBytes -= this.#earlierBytes
+    this.#count(-this.#earlier, -this.#earlierBytes)
     this.#earlier = 0
     this.#earlierBytes = 0
   }
 
-  #count({ isNotice, payloadBytes }: Parked, sign: 1 | -1): void {
-    if (isNotice) return
-    this.#parkedMessages += sign
-    this.#parkedBytes += sign * payloadBytes
+  #count(messages: number, payloadBytes: number): void {
+    this.sent += messages
+    this.sentBytes += payloadBytes
+    this.#inFlight.messages += messages
+    this.#inFlight.payloadBytes += payloadBytes
   }
 }

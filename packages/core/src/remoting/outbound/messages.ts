@@ -35,6 +35,8 @@ export class OutgoingMessage implements Parked {
   readonly name: string
   /** Set when the message is queued. */
   lane: Lane | null = null
+  /** Whether it is an offer that has waited for its turn. Otherwise it counts against the budget, like a tell. */
+  isPaced = false
 
   constructor(
     envelope: MessageEnvelope,
@@ -149,23 +151,15 @@ export class Notice implements Parked {
 /** A message that may be too large for one frame. */
 export type Large = OutgoingMessage | OutgoingAnswer
 
-/** Maximum of waiting user messages for one peer, and of their bytes. */
-const MAX_MESSAGES = 4096
-export const MAX_BYTES: number = 8 * 1024 * 1024
-/** Larger messages have a limit of their own. Otherwise one of them would leave no room for heartbeats, nor find room beside them. */
-const BULK_BYTES = MAX_BYTES / 2
-const MAX_BULK_BYTES = 32 * 1024 * 1024
-/**
- * With so many waiting most new messages are rejected. An accepted one would keep the bytes of the rejected ones in
- * memory.
- */
-const CROWDED = 3_072
+/** Offers wait while so many of them, or of their bytes, are queued for one peer. */
+const MAX_OFFERS = 4_096
+const MAX_OFFER_BYTES = 8 * 1024 * 1024
 /** Maximum of memory for waiting answers, in bytes. Healthy peers stay far below. */
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024
 /** Approximate memory of a waiting answer without its payload, in bytes. */
 const ANSWER_BYTES = 400
 
-/** Counts the waiting messages and answers for one peer. Messages of users have a limit. Answers are never rejected. */
+/** Counts the waiting messages and answers for one peer. Answers are never rejected. */
 export class Backlog {
   /** Waiting user messages, and the bytes of their payloads. */
   messages = 0
@@ -173,8 +167,9 @@ export class Backlog {
   /** Payloads that other peers may wait for as well, in bytes. */
   sharedBytes = 0
   answers = 0
-  /** The part of `messageBytes` that is in messages above `BULK_BYTES`. */
-  #bulkBytes = 0
+  /** The part of the messages that is paced offers. */
+  #offers = 0
+  #offerBytes = 0
   #answerBytes = 0
   #keptBytes = 0
   readonly #traffic: Traffic
@@ -188,19 +183,13 @@ export class Backlog {
     return this.#keptBytes
   }
 
-  get isCrowded(): boolean {
-    return this.messages >= CROWDED
+  get hasRoomForOffer(): boolean {
+    return this.#offers < MAX_OFFERS && this.#offerBytes < MAX_OFFER_BYTES
   }
 
   /** Too many bytes of answers are waiting. */
   get answersOverflow(): boolean {
     return this.#answerBytes > MAX_ANSWER_BYTES
-  }
-
-  hasRoomFor({ payloadBytes }: OutgoingMessage): boolean {
-    if (this.messages >= MAX_MESSAGES) return false
-    if (payloadBytes > BULK_BYTES) return this.#bulkBytes + payloadBytes <= MAX_BULK_BYTES
-    return this.messageBytes - this.#bulkBytes + payloadBytes <= MAX_BYTES
   }
 
   add(item: Large): void {
@@ -234,7 +223,9 @@ export class Backlog {
     if (item instanceof OutgoingMessage) {
       this.messages += sign
       this.messageBytes += sign * payloadBytes
-      if (payloadBytes > BULK_BYTES) this.#bulkBytes += sign * payloadBytes
+      if (!item.isPaced) return
+      this.#offers += sign
+      this.#offerBytes += sign * payloadBytes
     } else {
       this.answers += sign
       this.#answerBytes += sign * (payloadBytes + ANSWER_BYTES)

@@ -72,6 +72,9 @@ function produce({ ref, done }, values, options = undefined) {
   return state
 }
 
+/** 110 of them exceed the budget between a page and its server. */
+const ROW = new Uint8Array(1_000_000)
+
 const REMOTE = ['node to node', 'page to node', 'node to page']
 
 for (const way of ['within a node', 'within a page', ...REMOTE]) {
@@ -216,6 +219,9 @@ for (const way of REMOTE) {
           dump: (count) => {
             for (const n of range(count)) rows.next(n)
           },
+          flood: (count) => {
+            for (const _ of range(count)) rows.next(ROW)
+          },
           complete: () => rows.complete(),
           stop: () => ctx.stop(),
         }
@@ -236,12 +242,12 @@ for (const way of REMOTE) {
   }
 
   for (const end of ['complete', 'stop']) {
-    slowTest(`${way}: an observer learns how many values a full send queue has lost before "${end}"`, async (t) => {
+    slowTest(`${way}: an observer gets a burst whole before "${end}" (law 28)`, async (t) => {
       const { world, local, seen } = await observed(t)
       local.tell('dump', 9_000)
       local.tell(end)
       await world.time.advance(2_000)
-      t.like(seen.end, { code: 'VALUES_LOST', count: 9_000 - seen.values })
+      t.deepEqual(seen, { values: 9_000, end: 'complete' })
     })
 
     test(`${way}: an observer that has lost nothing in an outage completes at "${end}"`, async (t) => {
@@ -269,25 +275,32 @@ for (const way of REMOTE) {
     t.deepEqual(seen, { values: 4, end: 'complete' })
   })
 
-  if (way !== 'node to node') continue
-  slowTest('onLost accepts a gap by returning, and ends the subscription by throwing', async (t) => {
-    for (const throws of [false, true]) {
-      let lost = 0
-      const onLost = (error) => {
-        lost += error.count
-        if (throws) throw error
-      }
-      const { world, local, seen } = await observed(t, { onLost })
-      local.tell('dump', 9_000)
-      await world.time.advance(100)
-      local.tell('dump', 1)
-      local.tell('complete')
-      await world.time.advance(100)
-      t.deepEqual(
-        [seen.values + lost, seen.end.code ?? seen.end],
-        throws ? [9_000, 'VALUES_LOST'] : [9_001, 'complete'],
-      )
-    }
+  const excess = way === 'node to node' ? 280 : 110
+  const mark = way === 'page to node' ? '' : ' [release]'
+
+  for (const end of [null, 'complete', 'stop'])
+    slowTest(
+      `${way}: an observer learns of the values beyond the budget, ${end ? `before "${end}" [release]` : `without a later one${mark}`} (law 28)`,
+      async (t) => {
+        const { world, local, seen } = await observed(t)
+        local.tell('flood', excess)
+        if (end !== null) local.tell(end)
+        await world.time.advance(2_000)
+        t.like(seen.end, { code: 'VALUES_LOST', count: excess - seen.values })
+      },
+    )
+
+  slowTest(`${way}: onLost accepts each gap by returning${mark}`, async (t) => {
+    let lost = 0
+    const { world, local, seen } = await observed(t, { onLost: (error) => (lost += error.count) })
+    local.tell('flood', excess)
+    await world.time.advance(2_000)
+    t.true(lost > 0)
+    t.is(seen.values + lost, excess)
+    local.tell('dump', 1)
+    local.tell('complete')
+    await world.time.advance(100)
+    t.deepEqual([seen.values + lost, seen.end], [excess + 1, 'complete'])
   })
 }
 
@@ -476,7 +489,11 @@ slowTest('at most 256 MiB of a node’s offers wait for stuck actors (law 19)', 
     local.tell('pause', 60_000)
     refs.push(ref)
   }
-  for (const ref of [...refs, ...refs]) await world.during(ref.offer('put', payload))
-  await world.time.advance(1_000)
-  t.is(eventsOf(to, 'dead-letter').length, 4)
+  let accepted = 0
+  const offerAll = async () => {
+    for (const ref of [...refs, ...refs]) await ref.offer('put', payload).then(() => accepted++)
+  }
+  await t.throwsAsync(world.during(offerAll()), { code: 'OFFER_NOT_QUEUED' })
+  t.true(accepted >= 64 && accepted < 68)
+  t.deepEqual(eventsOf(to, 'dead-letter'), [])
 })

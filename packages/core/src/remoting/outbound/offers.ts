@@ -17,7 +17,7 @@ type Unsent = Map<PendingOffer, OutgoingMessage>
 
 /**
  * The offers that wait for the actors of one peer, each in the lane of its actor. An offer needs room in the actor's
- * `OfferWindow`, in its credit, and in the send queue. Only a lack of the last delays messages to other actors.
+ * `OfferWindow`, in its credit, and in the send queue. Only a lack of the last delays offers to other actors.
  */
 export class Offers {
   readonly #queue: SendQueue
@@ -48,8 +48,8 @@ export class Offers {
     this.#onQueued = onQueued
   }
 
-  /** Waiting offers get all new room in the send queue. */
-  get comeFirst(): boolean {
+  /** Whether an offer waits for room in the send queue. It gets that before the offers to other actors. */
+  get #isStarved(): boolean {
     return this.#starved?.hasOffers === true
   }
 
@@ -76,7 +76,7 @@ export class Offers {
     offer.withdraw = (reason) => {
       // The window only delays an offer. It fails for lack of credit, or of room in the send queue.
       if (reason === 'timeout' && unsent.has(offer)) {
-        this.#queueEarly(lane, unsent, offer)
+        this.#queueEarly(lane, unsent, (next) => this.#push(lane, next), offer)
         this.#onQueued()
       }
       if (unsent.delete(offer)) return true
@@ -96,15 +96,19 @@ export class Offers {
    * Queues the waiting offers to an actor beyond its window, because a later message must not overtake them. Their callers
    * continue to wait for the window.
    *
-   * @returns false if there is no credit or no room for some of them
+   * @returns false if some of them exceed the budget
    */
   precede(to: To): boolean {
     const lane = this.isEmpty ? null : this.#queue.lanes.known(to)
-    return lane === null || !lane.hasOffers || this.#queueEarly(lane, this.#lanes.get(lane)!)
+    return (
+      lane === null ||
+      !lane.hasOffers ||
+      this.#queueEarly(lane, this.#lanes.get(lane)!, (next) => this.#force(lane, next))
+    )
   }
 
   precedeAll(): void {
-    for (const [lane, unsent] of this.#lanes) this.#queueEarly(lane, unsent)
+    for (const [lane, unsent] of this.#lanes) this.#queueEarly(lane, unsent, (next) => this.#force(lane, next))
   }
 
   /** Queues all offers that have room. */
@@ -118,7 +122,7 @@ export class Offers {
   /** The link has taken messages or a chunk. That is progress for the offers that wait for the link, and not for their actor. */
   sent(): void {
     for (const lane of this.#lanes.keys()) {
-      const waitsForQueue = this.comeFirst && this.#hasRoom(lane) && !lane.holdsOffers
+      const waitsForQueue = this.#isStarved && this.#hasRoom(lane) && !lane.holdsOffers
       if (lane.isBusy || waitsForQueue) lane.offers!.progressed()
     }
     this.admit()
@@ -127,6 +131,8 @@ export class Offers {
   /** The peer has given credit for an actor, or for `EVERYBODY`. */
   credited(to: number): void {
     if (to === EVERYBODY) return void this.admit()
+    // Credit for any actor frees a part of the budget.
+    if (this.#isStarved) this.#admit(this.#starved!)
     const lane = this.#queue.lanes.known(to)
     if (lane === null) return
     lane.offers?.progressed()
@@ -149,7 +155,7 @@ export class Offers {
   /** An attempt to connect has failed. Offers that wait only for their window may outlast the outage. */
   unreachable(): void {
     this.admit()
-    const isQueueFull = this.comeFirst
+    const isQueueFull = this.#isStarved
     for (const lane of this.#lanes.keys())
       if (!lane.window.isOverdrawn && (isQueueFull || lane.holdsOffers)) lane.offers!.rejectAll('unreachable')
     this.admit()
@@ -182,16 +188,28 @@ export class Offers {
   }
 
   #push(lane: Lane, message: OutgoingMessage): boolean {
-    if (lane.holdsOffers || lane.isFull || (this.comeFirst && this.#starved !== lane)) return false
-    const isQueued = this.#queue.push(message)
+    if (lane.holdsOffers || (this.#isStarved && this.#starved !== lane)) return false
+    const isQueued = this.#queue.pushOffer(message)
     if (isQueued) lane.window.pushed(this.#host.timers.nowMs())
     this.#starved = isQueued ? null : lane
     return isQueued
   }
 
-  #queueEarly(lane: Lane, unsent: Unsent, last: PendingOffer | null = null): boolean {
+  /** Queues an offer like a tell. */
+  #force(lane: Lane, message: OutgoingMessage): boolean {
+    if (!this.#queue.push(message)) return false
+    lane.window.pushed(this.#host.timers.nowMs())
+    return true
+  }
+
+  #queueEarly(
+    lane: Lane,
+    unsent: Unsent,
+    push: (message: OutgoingMessage) => boolean,
+    last: PendingOffer | null = null,
+  ): boolean {
     for (const [offer, message] of unsent) {
-      if (!this.#push(lane, message)) return false
+      if (!push(message)) return false
       unsent.delete(offer)
       lane.window.early++
       if (offer === last) break

@@ -14,6 +14,7 @@ import { LocalSystem } from '../../system/local-system.ts'
 import { checkSystemOptions } from '../../system-options.ts'
 import { CreditLedger } from '../inbound/credit.ts'
 import { Traffic } from '../peers/peer.ts'
+import { NODE_BUDGET_BYTES } from '../wire/budget.ts'
 import { LARGE_PORTIONS } from '../wire/dialect.ts'
 import {
   type Envelope,
@@ -27,7 +28,7 @@ import {
 import { decodeBatch } from '../wire/read.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { ChunkSender, Reassembly } from './chunks.ts'
-import { Lane, Lanes, WINDOW_MESSAGES } from './lanes.ts'
+import { Lanes, WINDOW_MESSAGES } from './lanes.ts'
 import { Backlog, OutgoingAnswer, OutgoingMessage } from './messages.ts'
 import { OpenFrame, OpenFrames } from './next-frame.ts'
 import { Offers } from './offers.ts'
@@ -197,7 +198,7 @@ test('a payload that is not encodable, is too large, or sends another message is
 test('messages in the next frame of a lost link come back, and go before all waiting ones', (t) => {
   const batch = new OpenFrame()
   const traffic = new Traffic()
-  const queue = new SendQueue(traffic)
+  const queue = new SendQueue(traffic, () => NODE_BUDGET_BYTES, { yield() {} })
   queue.setPortions(LARGE_PORTIONS)
   const targets = [target('/user/a'), target('/user/b')]
   for (let i = 0; i < 6; i++) {
@@ -274,7 +275,7 @@ test('the memory of frames is written again only after all of them have left, an
 })
 
 test('a message is queued if its receiver has no credit, or others wait for it', (t) => {
-  const queue = new SendQueue(new Traffic())
+  const queue = new SendQueue(new Traffic(), () => NODE_BUDGET_BYTES, { yield() {} })
   queue.setPortions(LARGE_PORTIONS)
   for (let i = 0; i < 4_096; i++) queue.countSent(queue.freeLane(1)!, 10)
   t.is(queue.freeLane(1), null)
@@ -305,7 +306,7 @@ function hex(bytes: Uint8Array): string {
 }
 
 slowTest('a lost link reports each of 200,000 waiting answers', (t) => {
-  const queue = new SendQueue(new Traffic())
+  const queue = new SendQueue(new Traffic(), () => NODE_BUDGET_BYTES, { yield() {} })
   const question = { target: '/user/x', message: 'get' }
   for (let i = 0; i < 200_000; i++) queue.pushAnswer([Kind.failure, i, 'handler', '', '', null], 0, question)
 
@@ -314,7 +315,7 @@ slowTest('a lost link reports each of 200,000 waiting answers', (t) => {
 })
 
 slowTest('waiting answers count by their size in memory: 700,000 empty ones are too many', (t) => {
-  const queue = new SendQueue(new Traffic())
+  const queue = new SendQueue(new Traffic(), () => NODE_BUDGET_BYTES, { yield() {} })
   const question = { target: '/user/x', message: 'get' }
   const answer = [Kind.failure, 1, 'handler', '', '', null] as const
   for (let i = 0; i < 700_000; i++) queue.pushAnswer(answer, 0, question)
@@ -325,8 +326,8 @@ slowTest('waiting answers count by their size in memory: 700,000 empty ones are 
 const MAX_WAITING = 65_536
 const payload = { bytes: Uint8Array.of(0xf6), start: 0, end: 1 }
 
-slowTest('messages go to 65,536 actors of a peer without credit; one more is rejected until it gives some', (t) => {
-  const queue = new SendQueue(new Traffic())
+slowTest('messages go to 65,536 actors of a peer without credit; one more waits until it gives some', (t) => {
+  const queue = new SendQueue(new Traffic(), () => NODE_BUDGET_BYTES, { yield() {} })
   queue.setPortions(LARGE_PORTIONS)
   const push = (to: number): boolean => {
     const isTaken = queue.push(new OutgoingMessage([Kind.tell, to, 'm', payload], 1, null, {} as never, null))
@@ -340,9 +341,28 @@ slowTest('messages go to 65,536 actors of a peer without credit; one more is rej
   t.false(push(MAX_WAITING + 2))
   t.true(push(7))
   queue.lanes.credit(1, 1, 1)
-  t.true(push(MAX_WAITING + 1))
-  t.false(push(MAX_WAITING + 2))
-  t.is([...queue.lanes.all].length, MAX_WAITING)
+  const batch: Envelope[] = []
+  queue.takeBatch(batch)
+  t.deepEqual(
+    batch.map(([, to]) => to),
+    [MAX_WAITING + 1],
+  )
+  t.is(queue.backlog.messages, 1)
+})
+
+test('the messages of a peer count by their size in memory, up to its budget and 32 MiB (law 19)', (t) => {
+  const timers = { after: () => ({ cancel: () => {} }) }
+  const stuck = { enqueue: () => true }
+  // One payload is large on the wire. The other has 16,384 empty maps, which take a megabyte.
+  for (const [payloadBytes, objects] of [
+    [1024 * 1024, 0],
+    [16 * 1024, 16 * 1024 - 256],
+  ]) {
+    const ledger = new CreditLedger({ dispatcher: {}, timers } as never, () => {})
+    let to = 0
+    while (!ledger.isFullFor(++to)) ledger.queued(ledger.received(to, payloadBytes), payloadBytes, objects, stuck, true)
+    t.is(to, 290)
+  }
 })
 
 test('messages to more than 65,536 actors without credit are malformed', (t) => {
@@ -401,7 +421,7 @@ test('credit for 512 messages, 512 KiB or 64 actors gets a frame of its own', (t
 })
 
 test('credit with a positive and a negative number is malformed', (t) => {
-  const lane = new Lane(1)
+  const lane = new Lanes().of(1)
   lane.countSent(10)
   lane.countSent(10)
   lane.disconnected()
@@ -422,7 +442,7 @@ const none = { bytes: Uint8Array.of(0xf6), start: 0, end: 1 }
 const message = (to: number) => new OutgoingMessage([Kind.tell, to, 'm', none], 1, null, {} as never, null)
 
 function stage() {
-  const queue = new SendQueue(new Traffic())
+  const queue = new SendQueue(new Traffic(), () => NODE_BUDGET_BYTES, { yield() {} })
   queue.setPortions(LARGE_PORTIONS)
   const offers = new Offers(
     queue,
@@ -448,7 +468,7 @@ test('an offer waits for the credit of its actor, and does not delay others', (t
 
   const waiting = offer(1)
   const other = offer(2)
-  t.deepEqual([waiting.settled, other.settled, offers.comeFirst], [false, true, false])
+  t.deepEqual([waiting.settled, other.settled], [false, true])
   queue.lanes.credit(1, 1, 1)
   offers.admit()
 

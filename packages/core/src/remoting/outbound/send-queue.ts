@@ -1,19 +1,24 @@
 import { Ring } from '../../runtime/ring.ts'
+import type { Scheduler } from '../../runtime/runtime.ts'
 import type { Traffic } from '../peers/peer.ts'
+import { OVERHEAD_BYTES } from '../wire/budget.ts'
 import { LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { ENVELOPE_BYTES, type Envelope, type SystemEnvelope } from '../wire/envelopes.ts'
+import { AskLimit } from './ask-limit.ts'
 import { ChunkSender } from './chunks.ts'
-import { type Lane, Lanes, MAX_PARKED_BYTES } from './lanes.ts'
+import { type Lane, Lanes } from './lanes.ts'
 import {
   Backlog,
   type Large,
-  MAX_BYTES,
   Notice,
   OutgoingAnswer,
   OutgoingMessage,
   type Question,
   SystemMessage,
 } from './messages.ts'
+
+/** A sender that can wait, such as a Raft leader, keeps less than this queued for one actor, and twice as much for the link. */
+const BULK_BYTES = 1024 * 1024
 
 /**
  * With so many messages in one lane, the payload of the next one is copied: the messages around it may be gone long
@@ -31,8 +36,8 @@ export interface Lost {
 
 /**
  * The messages that wait to be sent to one peer. System messages go first. User messages, answers and notices follow in
- * order. Only those to a slow actor, or behind a large message to the same actor, wait in a lane of their own. User
- * messages have a limit, and the others do not.
+ * order. Only those to a slow actor, of a burst, or behind a large message to the same actor, wait in a lane of their own.
+ * User messages have a budget, and the others do not.
  */
 export class SendQueue {
   readonly lanes: Lanes = new Lanes()
@@ -43,10 +48,16 @@ export class SendQueue {
   #chunks: ChunkSender | null = null
   #portions: Portions = LARGE_PORTIONS
   #notices = 0
+  /** The lanes and the common queue take turns to fill a batch first, so that neither starves the other. */
+  #isTurnOfLanes = true
   readonly #traffic: Traffic
+  readonly #budgetBytes: () => number
+  readonly #askLimit: AskLimit
 
-  constructor(traffic: Traffic) {
+  constructor(traffic: Traffic, budgetBytes: () => number, scheduler: Pick<Scheduler, 'yield'>) {
+    this.#askLimit = new AskLimit(scheduler)
     this.#traffic = traffic
+    this.#budgetBytes = budgetBytes
     this.backlog = new Backlog(traffic)
   }
 
@@ -69,11 +80,23 @@ export class SendQueue {
     return this.lanes.known(to)?.isHeld === true
   }
 
-  /** Whether a message would be accepted, and leave room for small ones. */
+  /** The part of the budget that is in use. It includes sent messages, so that the peer never has to drop one. */
+  get usedBytes(): number {
+    return this.backlog.messageBytes + OVERHEAD_BYTES * this.backlog.messages + this.#inFlightBytes
+  }
+
+  get #inFlightBytes(): number {
+    const { messages, payloadBytes } = this.lanes.inFlight
+    return payloadBytes + OVERHEAD_BYTES * messages
+  }
+
+  /** Whether a message would leave soon, and would not delay small ones. */
   hasRoomFor(to: number, payloadBytes: number): boolean {
     const laneBytes = this.lanes.known(to)?.queuedBytes ?? 0
-    if (laneBytes >= MAX_PARKED_BYTES / 4) return false
-    return payloadBytes <= this.#portions.batchBytes || this.backlog.messageBytes < MAX_BYTES / 4
+    if (laneBytes >= BULK_BYTES) return false
+    const { messageBytes } = this.backlog
+    if (payloadBytes <= this.#portions.batchBytes || messageBytes < 2 * BULK_BYTES) return true
+    return messageBytes - this.lanes.stalledBytes < 2 * BULK_BYTES
   }
 
   /** Whether there is enough for a whole batch. */
@@ -102,18 +125,21 @@ export class SendQueue {
     this.#items.push(answer)
   }
 
-  /** @returns false if there is no room */
+  /** @returns false if the message exceeds the budget, or the limit for asks */
   push(message: OutgoingMessage): boolean {
-    if (!this.backlog.hasRoomFor(message)) return false
-    const lane = this.lanes.of(message.to)
-    if (lane.isFull) return false
-    if (this.lanes.hasNoRoomFor(lane)) {
-      // An offer keeps its lane, and waits there.
-      if (!message.isOffer) this.lanes.changed(lane)
-      return false
-    }
-    if (this.backlog.isCrowded) message.compact()
-    this.#queue(message, lane)
+    if (message.pending !== null && !this.#askLimit.admits(this.lanes.known(message.to))) return false
+    if (this.usedBytes + message.payloadBytes + OVERHEAD_BYTES > this.#budgetBytes()) return false
+    // Without a link, no lane copies it.
+    if (this.#items.size >= CROWDED_LANE) message.compact()
+    this.#queue(message, this.lanes.of(message.to))
+    return true
+  }
+
+  /** Queues an offer whose turn has come. Queued tells do not take its room. @returns false if it has to wait */
+  pushOffer(message: OutgoingMessage): boolean {
+    if (!this.backlog.hasRoomForOffer || this.#inFlightBytes >= this.#budgetBytes()) return false
+    message.isPaced = true
+    this.#queue(message, this.lanes.of(message.to))
     return true
   }
 
@@ -124,9 +150,15 @@ export class SendQueue {
 
   /** The lane for a message that may pass the queue. Null if it has to be queued. */
   freeLane(to: number): Lane | null {
-    if (!this.isClear) return null
+    if (!this.isClear || this.#isHalfUsed) return null
     const lane = this.lanes.of(to)
-    return lane.isFree && !this.lanes.hasNoRoomFor(lane) ? lane : null
+    return lane.isFree ? lane : null
+  }
+
+  /** Only `push` compares a message with the budget. The first comparison spares most messages the call. */
+  get #isHalfUsed(): boolean {
+    const { usedBytes } = this
+    return usedBytes > BULK_BYTES && 2 * usedBytes > this.#budgetBytes()
   }
 
   /** Counts a message that has passed the queue. */
@@ -165,16 +197,24 @@ export class SendQueue {
       bytes += item.payloadBytes + ENVELOPE_BYTES
       batch.push(item.envelope)
     }
-    while (bytes < batchBytes) {
-      const lane = this.lanes.nextReady()
-      if (lane === null) break
-      bytes = this.#goOn(lane, batch, bytes)
-    }
+    if (this.#isTurnOfLanes) bytes = this.#takeFromLanes(batch, bytes)
+    this.#isTurnOfLanes = bytes < batchBytes
     while (bytes < batchBytes) {
       const item = this.#items.shift()
       if (item === undefined) break
       bytes += this.#take(item, batch)
     }
+    this.#takeFromLanes(batch, bytes)
+  }
+
+  /** @returns the size of the batch */
+  #takeFromLanes(batch: Envelope[], bytes: number): number {
+    while (bytes < this.#portions.batchBytes) {
+      const lane = this.lanes.nextReady()
+      if (lane === null) break
+      bytes = this.#goOn(lane, batch, bytes)
+    }
+    return bytes
   }
 
   /** Adds the next chunk of a large message to a batch. */
@@ -222,6 +262,7 @@ export class SendQueue {
     lane.queued++
     if (message.isOffer) lane.window.queued++
     lane.queuedBytes += message.payloadBytes
+    this.#askLimit.count(message, lane, 1)
     this.backlog.add(message)
     this.#items.push(message)
   }
@@ -230,10 +271,12 @@ export class SendQueue {
   #take(item: Item, batch: Envelope[]): number {
     if (item instanceof OutgoingMessage) {
       const lane = item.lane!
-      if (!lane.isHeld && (lane.hasCredit || !lane.isCounted)) return this.#send(item, lane, batch)
+      const isBurst = lane.hasBurst && lane.queued > 1
+      if (!lane.isHeld && lane.maySend && !isBurst) return this.#send(item, lane, batch)
       if (lane.parked >= CROWDED_LANE) item.compact()
       lane.park(item)
       this.lanes.holds(lane)
+      this.lanes.changed(lane)
       return 0
     }
     if (item instanceof Notice) return this.lanes.putBehind(item) ? 0 : this.#sendNotice(item, batch)
@@ -298,6 +341,7 @@ export class SendQueue {
     if (!(item instanceof OutgoingMessage)) return
     const lane = item.lane!
     lane.queuedBytes -= item.payloadBytes
+    this.#askLimit.count(item, lane, -1)
     if (item.isOffer) lane.window.queued--
     // A lane with sent messages is kept for their credit.
     if (--lane.queued === 0 && lane.sent === 0) this.lanes.changed(lane)

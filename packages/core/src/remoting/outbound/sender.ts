@@ -56,8 +56,6 @@ export class Sender {
   #link: OpenLink | null = null
   #portions = LARGE_PORTIONS
   #isFlushing = false
-  /** Whether chunks wait for the meter of the link. */
-  #isPaced = true
   /**
    * A goodbye goes with the last waiting messages. So an actor that gets the notice of an end in them cannot ask this
    * node any more.
@@ -71,7 +69,7 @@ export class Sender {
     this.#scope = scope
     this.#credit = credit
     this.coalescer = new Coalescer(remoting.node.runtime, () => this.#flush())
-    this.#queue = new SendQueue(remoting.traffic)
+    this.#queue = new SendQueue(remoting.traffic, () => association.budgetBytes, remoting.node.runtime.scheduler)
     this.#nextFrame = new NextFrame(remoting, this.#queue, scope)
   }
 
@@ -96,6 +94,17 @@ export class Sender {
     const queue = this.#queue
     const waiting = queue.backlog.messages + queue.systemMessages
     return waiting > 0 || !queue.isIdle || !this.#nextFrame.isEmpty || this.#offers?.isEmpty === false
+  }
+
+  /** The part of the budget that is in use. */
+  get usedBytes(): number {
+    return this.#queue.usedBytes
+  }
+
+  /** Whether a message to that actor waits to be sent, so that one to another actor could overtake it. */
+  hasUnsentTo(to: number): boolean {
+    const lane = this.#queue.lanes.known(to)
+    return lane !== null && (lane.queued > 0 || lane.isHeld || lane.hasOffers)
   }
 
   get hasOpenAsks(): boolean {
@@ -140,7 +149,7 @@ export class Sender {
    */
   tellAlone(to: number, name: string, shared: SharedPayload): boolean {
     const { cbor, node } = this.#remoting
-    if (node.hooks !== null || node.tracing !== null || this.log.resends !== 0 || this.#offers?.comeFirst) return false
+    if (node.hooks !== null || node.tracing !== null || this.log.resends !== 0) return false
     const encoded = shared.encoded(cbor, name, this.#scope.note)
     if (!this.#nextFrame.admits(to, encoded.end - encoded.start)) return false
     this.#send([tellOf(to, name, encoded, undefined)])
@@ -241,7 +250,7 @@ export class Sender {
     pending: PendingAsk | null,
     correlation: number,
   ): boolean {
-    if (this.log.resends !== 0 || this.#offers?.comeFirst) return false
+    if (this.log.resends !== 0) return false
     return this.#wrote(this.#nextFrame.tell(to, target, name, payload, pending, correlation))
   }
 
@@ -256,22 +265,13 @@ export class Sender {
   /** @returns false if the message is a dead letter */
   #push(message: OutgoingMessage): boolean {
     const { isDown } = this.#association
-    const isNext = this.#offers === null || (!this.#offers.comeFirst && this.#offers.precede(message.to))
+    const isNext = this.#offers === null || this.#offers.precede(message.to)
     if (!isNext) this.#scheduleFlush()
-    const isQueued = !isDown && isNext && (this.#queue.push(message) || this.#pushUnpaced(message))
+    const isQueued = !isDown && isNext && this.#queue.push(message)
     if (isQueued) this.#flushOrLater()
     else this.#association.undelivered(isDown ? 'node-down' : 'outbound-full', message)
     if (!isDown) this.#association.queuedMore()
     return isQueued
-  }
-
-  /** A late heartbeat is better than a lost message, so chunks fill the buffer of the link before the queue rejects one. */
-  #pushUnpaced(message: OutgoingMessage): boolean {
-    if (!this.#queue.hasChunks) return false
-    this.#isPaced = false
-    this.#flush()
-    this.#isPaced = true
-    return this.#queue.push(message)
   }
 
   // Answers
@@ -429,6 +429,21 @@ export class Sender {
     this.#offers?.unreachable()
   }
 
+  /** This node is about to stop. Sends all waiting messages, also to slow actors, if the peer agrees to that. */
+  finish(): void {
+    this.#offers?.precedeAll()
+    if (this.#link?.has(Feature.finishing) !== true) return void this.#scheduleFlush()
+    this.pushSystem([Kind.finishing])
+    this.#queue.lanes.ignoreCredit()
+    this.pushNotice([Kind.finishing], 0)
+  }
+
+  /** Whether the peer has received all that waited at {@link finish}, as far as it reports that. */
+  get hasFinished(): boolean {
+    const queue = this.#queue
+    return queue.isIdle && queue.backlog.messages + queue.systemMessages + this.log.kept === 0
+  }
+
   /** Sends a goodbye, behind all that can be sent. */
   leave(): void {
     this.#offers?.precedeAll()
@@ -499,7 +514,7 @@ export class Sender {
 
   /** Whether a chunk can be sent now. A node that leaves waits for no receipts. */
   get #hasChunk(): boolean {
-    return this.#queue.hasChunks && (this.#isLeaving || !this.#isPaced || this.#link!.takesChunk)
+    return this.#queue.hasChunks && (this.#isLeaving || this.#link!.takesChunk)
   }
 
   #sendNext(): void {

@@ -127,5 +127,6 @@ export class SystemLog {
 }
 
 function isSystem(envelope: Envelope): envelope is SystemEnvelope {
-  return envelope[0] === Kind.watch || envelope[0] === Kind.unwatch || envelope[0] === Kind.terminated
+  const kind = envelope[0]
+  return kind === Kind.watch || kind === Kind.unwatch || kind === Kind.terminated || kind === Kind.finishing
 }

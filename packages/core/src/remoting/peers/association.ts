@@ -10,6 +10,7 @@ import { Receiver } from '../inbound/receiver.ts'
 import type { OutgoingMessage, Question } from '../outbound/messages.ts'
 import { Sender } from '../outbound/sender.ts'
 import type { Remoting } from '../remoting.ts'
+import { CLIENT_BUDGET_BYTES, NODE_BUDGET_BYTES, TRIFLE_BYTES } from '../wire/budget.ts'
 import { DIALECT, LARGE_PORTIONS, NODE_FEATURES, SMALL_PORTIONS } from '../wire/dialect.ts'
 import { IdleClosing } from './idle.ts'
 import { LinkHistory, OpenLink } from './link.ts'
@@ -24,6 +25,9 @@ const IDLE = 'idle'
 
 /** Approximate memory of a client whose link is lost, in bytes. It counts, because many clients never return. */
 const LOST_CLIENT_BYTES = 10 * 1024
+
+/** The budget for a client while all clients together use more than half of their memory. A burst must not get clients closed. */
+const SCARCE_BUDGET_BYTES = 8 * 1024 * 1024
 
 /**
  * One run of a peer: at most one open connection, and what outlives it. When that is lost, sent asks fail at once,
@@ -51,6 +55,7 @@ export class Association {
   /** Null until a member has needed one. */
   #detour: Detour | null = null
   #down = false
+  #hasFailedDial = false
   /** Ends the wait of {@link leave}. */
   #parted: (() => void) | null = null
 
@@ -104,6 +109,18 @@ export class Association {
 
   get isDown(): boolean {
     return this.#down
+  }
+
+  /** Whether the first attempt to connect is in progress. */
+  get isConnecting(): boolean {
+    return this.links.epoch === 0 && !this.#hasFailedDial && !this.#down && this.peer.address !== ''
+  }
+
+  /** The maximum of unhandled messages to the peer, in bytes. */
+  get budgetBytes(): number {
+    const { settings, clientMemory } = this.#remoting
+    if (this.peer.role === 'client') return clientMemory.isScarce ? SCARCE_BUDGET_BYTES : CLIENT_BUDGET_BYTES
+    return settings.role === 'client' ? CLIENT_BUDGET_BYTES : NODE_BUDGET_BYTES
   }
 
   get isUnreachable(): boolean {
@@ -219,6 +236,7 @@ export class Association {
 
   /** An attempt to connect has failed: unsent asks and offers fail without waiting for the next one. */
   unreachable(): void {
+    this.#hasFailedDial = true
     this.sender.unreachable()
   }
 
@@ -253,7 +271,7 @@ export class Association {
   }
 
   undelivered(reason: DeadLetterReason, { target, name, payload, pending }: OutgoingMessage): void {
-    this.#remoting.node.undelivered(reason, target.toString(), name, payload, pending)
+    this.#remoting.node.dropped(reason, target.toString(), name, payload, pending)
   }
 
   /** The peer has too many unacknowledged system messages. */
@@ -333,9 +351,9 @@ export class Association {
 
   // Memory for a client
 
-  /** A message was queued. It counts only if the link does not take it, as most leave at the end of the turn. */
+  /** A message was queued. It counts only if the link does not take it, or in a burst, as most leave at the end of the turn. */
   queuedMore(): void {
-    if (this.#link === null || this.#link.isFull) this.weigh()
+    if (this.#link === null || this.#link.isFull || this.sender.keptBytes > TRIFLE_BYTES) this.weigh()
   }
 
   /** Closes this client: all clients together use too much memory, and it uses most. Only its end frees that. */
@@ -395,6 +413,10 @@ export class ClientMemory {
 
   get #totalBytes(): number {
     return this.#ownBytes + this.#common.sharedBytes
+  }
+
+  get isScarce(): boolean {
+    return 2 * this.#totalBytes > this.#mostBytes
   }
 
   /** Sets the memory of a client. O(1), except for the rare case that clients have to be closed. */

@@ -65,8 +65,17 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   tell(name: string, payload?: unknown): boolean {
     if (typeof name !== 'string') throw wrongName('tell', name)
-    this.send(name, payload)
+    // As for an actor that has stopped, a message to a node that is down is only a dead letter.
+    return this.send(name, payload) || this.#known === null
+  }
+
+  override get reportsRejections(): boolean {
     return true
+  }
+
+  /** Whether a message to it waits on this node, so that one to another actor could overtake it. */
+  get hasUnsent(): boolean {
+    return this.#known?.sender.hasUnsentTo(this.uid) === true
   }
 
   ask(name: string, ...rest: readonly unknown[]): Promise<never> {

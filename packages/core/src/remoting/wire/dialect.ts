@@ -23,6 +23,8 @@ export const Feature = {
   roomReports: 128,
   /** Between nodes: a node with a blocked actor reports which peers its own offers wait for. */
   waitReports: 256,
+  /** A peer that is about to stop may send its waiting messages without credit. */
+  finishing: 1024,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -68,6 +70,7 @@ export const DIALECT: Dialect = {
     Feature.sureWires |
     Feature.repliedErrors |
     Feature.roomReports |
+    Feature.finishing |
     NODE_FEATURES,
   messageBytes: MAX_MESSAGE_BYTES,
   frameBytes: MAX_MESSAGE_BYTES + BESIDE_BYTES,

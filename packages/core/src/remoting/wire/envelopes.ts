@@ -45,6 +45,8 @@ export const Kind = {
   waits: 21,
   /** The message of an ask changes nothing in its actor. It precedes the answer, and only an ask that tracks reads gets it. */
   onlyReads: 22,
+  /** The sender is about to stop, and sends its waiting messages without credit. It repeats this behind the last one. */
+  finishing: 23,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -131,6 +133,7 @@ export type SystemEnvelope =
   | readonly [kind: typeof Kind.watch, to: To, watch: number, by: number, number?: number]
   | readonly [kind: typeof Kind.unwatch, watch: number, number?: number]
   | readonly [kind: typeof Kind.terminated, watch: number, reason: string, number?: number]
+  | readonly [kind: typeof Kind.finishing, number?: number]
 
 /** Approximate size of an envelope without its payload, in bytes. */
 export const ENVELOPE_BYTES = 12

@@ -84,9 +84,16 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1, 1]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1, 1, 0]
 /** Kinds with an optional number at the end. */
-const NUMBERED: ReadonlySet<number> = new Set([Kind.failure, Kind.watch, Kind.unwatch, Kind.terminated, Kind.bye])
+const NUMBERED: ReadonlySet<number> = new Set([
+  Kind.failure,
+  Kind.watch,
+  Kind.unwatch,
+  Kind.terminated,
+  Kind.bye,
+  Kind.finishing,
+])
 
 function readFields(kind: number, isNumbered: boolean): Envelope {
   switch (kind) {
@@ -113,6 +120,7 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
     case Kind.pong:
       return [Kind.pong]
     case Kind.bye:
+    case Kind.finishing:
       return isNumbered ? [kind, readNumber()] : [kind]
     case Kind.offer:
       return [Kind.offer, readTo(), readName(), readBytes()]

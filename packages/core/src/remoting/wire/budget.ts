@@ -1,0 +1,30 @@
+// The budget of a sender: the bytes of its messages to one peer that are waiting, or are sent and not yet handled.
+
+/** Between nodes. */
+export const NODE_BUDGET_BYTES: number = 256 * 1024 * 1024
+
+/** Between a client and its server, in each direction. */
+export const CLIENT_BUDGET_BYTES: number = 96 * 1024 * 1024
+
+/** Each message counts as its payload plus this much. */
+export const OVERHEAD_BYTES = 200
+
+/** A peer's goodbye arrives in time behind this much. With more, a stop first waits until the peer has received it. */
+export const TRIFLE_BYTES: number = 256 * 1024
+
+/** A stop waits for a peer that receives its messages at most so many times as long as for one that receives nothing. */
+export const FINISH_FACTOR = 5
+
+/** The stop checks the link at this interval. Fewer bytes are no progress, because heartbeats leave too. */
+export const POLL_MS = 10
+export const PROGRESS_BYTES: number = 16 * 1024
+
+/** The warning about a tell that its sender believes to be on its way, or that exceeds a budget. */
+export function lossWarning(reason: string, target: string, name: string): string {
+  return `"${name.slice(0, 64)}" to ${target} is a dead letter (${reason}); see docs/errors.md#dead-letters`
+}
+
+/** The warning of a stop whose time is over. Messages in flight are no dead letters, because they may have arrived. */
+export function unfinishedWarning(peer: string): string {
+  return `the last messages to ${peer} may be lost; raise stopTimeoutMs`
+}
