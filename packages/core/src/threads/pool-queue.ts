@@ -30,6 +30,8 @@ export class PoolQueue implements SharedQueue {
   #returned: SharedTask[] = []
   readonly #admission: Admission
   #sequence = 0
+  /** The number of tells in `#waiting`. */
+  #waitingTells = 0
   #nextCheck: Cancellable | null = null
   /** The value of `endedEarly` at the last search for ended asks; null if time has passed since. */
   #sweptAt: number | null = null
@@ -48,11 +50,23 @@ export class PoolQueue implements SharedQueue {
     pool.cell.incarnation!.atEnd(() => this.#close())
   }
 
-  /** The number of further tasks that it accepts. */
+  /** The number of further offers that it accepts. */
   get room(): number {
     let room = Math.max(1, this.#routees.length) * this.#settings.maxQueued - this.#size
     for (const { load, cell } of this.#routees) room -= load + cell.queued
     return room
+  }
+
+  get roomForTells(): number {
+    const { maxQueued, maxTells } = this.#settings
+    return this.room + Math.max(1, this.#routees.length) * (maxTells - maxQueued)
+  }
+
+  /** A burst of tells takes no room from asks, unless both have one limit. */
+  #hasRoomFor(task: Task): boolean {
+    if (!isAsk(task)) return this.roomForTells > 0
+    const { maxQueued, maxTells } = this.#settings
+    return this.room + (maxTells > maxQueued ? this.#waitingTells : 0) > 0
   }
 
   get #size(): number {
@@ -83,14 +97,25 @@ export class PoolQueue implements SharedQueue {
   add(name: string, payload: unknown): void {
     const origin = this.#cell.takeOrigin()
     const trace = this.#cell.host.tracing?.save()
-    const task = { name, payload, origin, trace, sequence: this.#sequence++, patienceMs: PATIENCE_MS, onEnd: null }
+    const isTell = origin?.remainingMs() == null
+    const task = {
+      name,
+      payload,
+      origin,
+      trace,
+      isTell,
+      sequence: this.#sequence++,
+      patienceMs: PATIENCE_MS,
+      onEnd: null,
+    }
     if (this.#cannotStart && isAsk(task)) return void reject(this.#cell, task, 'stopped', this.#startError!)
-    if (this.room <= 0 && this.#sweptAt !== endedEarly) {
+    if (!this.#hasRoomFor(task) && this.#sweptAt !== endedEarly) {
       this.#sweptAt = endedEarly
       this.#checkLater()
       this.#remove((one) => !isWanted(one))
     }
-    if (this.room <= 0) return void reject(this.#cell, task, 'mailbox-full')
+    if (!this.#hasRoomFor(task)) return void reject(this.#cell, task, 'mailbox-full')
+    if (isTell) this.#waitingTells++
     this.#waiting.push(task)
     this.dispatch()
   }
@@ -165,7 +190,7 @@ export class PoolQueue implements SharedQueue {
     }
     const thread = this.#threadFor(next)
     if (thread === null && isWanted(next)) return false
-    if (this.#returned.pop() === undefined) this.#waiting.shift()
+    if (this.#returned.pop() === undefined) this.#left(this.#waiting.shift()!)
     if (thread !== null) this.#send(thread, next)
     this.#checkLater()
     return true
@@ -226,8 +251,13 @@ export class PoolQueue implements SharedQueue {
     for (let left = this.#waiting.size; left > 0; left--) {
       const entry = this.#waiting.shift()!
       if (keeps(entry)) this.#waiting.push(entry)
+      else this.#left(entry)
     }
     return removed
+  }
+
+  #left(entry: SharedTask | Barrier): void {
+    if (typeof entry !== 'function' && entry.isTell) this.#waitingTells--
   }
 
   #close(): void {

@@ -6,6 +6,7 @@ import type { Cell } from '../actor/cell/cell.ts'
 import { LocalRef } from '../actor/cell/local-ref.ts'
 import { outletChanged } from '../actor/cell/offers.ts'
 import { requeue } from '../actor/cell/stash.ts'
+import { resume, suspend } from '../actor/cell/visits.ts'
 import type { Outlet } from '../actor/cell/waiting.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { queuedFor } from '../actor/queued-for.ts'
@@ -15,15 +16,17 @@ import { isMarked, snapshot } from './payloads.ts'
 import type { PoolQueue } from './pool-queue.ts'
 import { StartFailure } from './start-failure.ts'
 import { isRefused, isShared, reject, type Task } from './task.ts'
-import type { Thread } from './thread.ts'
+import type { Thread, ThreadSettings } from './thread.ts'
 
 /** The ref of an actor in front of threads. It copies each payload before that waits in a mailbox. */
 abstract class CopyingRef extends LocalRef<never> implements Outlet {
   protected readonly maxQueued: number
+  protected readonly maxTells: number
 
-  constructor(cell: Cell, maxQueued: number) {
+  constructor(cell: Cell, { maxQueued, maxTells }: ThreadSettings) {
     super(cell)
     this.maxQueued = maxQueued
+    this.maxTells = maxTells
     cell.ownWaiting.outlet = this
   }
 
@@ -38,7 +41,18 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
   /** Whether another message would exceed `maxQueued`. */
   abstract get isFull(): boolean
 
+  /** Whether another tell would exceed `maxTells`. */
+  protected abstract get isFullForTells(): boolean
+
+  override get reportsRejections(): boolean {
+    return this.cell.options.mailbox === undefined
+  }
+
   override tell(name: string, payload?: unknown): boolean {
+    if (this.isFullForTells && !isRefused(name, undefined) && !name.startsWith('$')) {
+      reject(this.cell, { name, payload, origin: null }, 'mailbox-full')
+      return false
+    }
     const copy = this.#copyOrReject(name, payload, null)
     return copy === REJECTED || super.tell(name, copy)
   }
@@ -52,7 +66,7 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
     if (isRefused(name, options)) return super.ask(name, payload, options)
     let copy: unknown
     try {
-      copy = this.copy(name, payload)
+      copy = this.copy(name, payload, this.isFull)
     } catch (error) {
       return this.rejectedAsk(name, payload, 'not-serializable', toError(error))
     }
@@ -63,7 +77,7 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
     if (isRefused(name, options) || this.cell.stopped) return super.offer(name, payload, options)
     let copy: unknown
     try {
-      copy = this.copy(name, payload)
+      copy = this.copy(name, payload, this.isFull)
     } catch (error) {
       const offer = new PendingOffer(this, name, 0)
       offer.reject('not-serializable', error)
@@ -77,9 +91,9 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
   }
 
   /** @throws if the payload cannot be cloned */
-  protected copy(_name: string, payload: unknown): unknown {
+  protected copy(_name: string, payload: unknown, isFull: boolean): unknown {
     // The sender of a rejected message keeps its buffers, so that it can try again.
-    if (isMarked(payload) && (this.isFull || this.cell.waiting?.mailbox?.full === true)) return payload
+    if (isMarked(payload) && (isFull || this.cell.waiting?.mailbox?.full === true)) return payload
     return snapshot(payload)
   }
 
@@ -93,7 +107,7 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
   #copyOrReject(name: string, payload: unknown, origin: Origin | null): unknown {
     if (isRefused(name, undefined)) return payload
     try {
-      return this.copy(name, payload)
+      return this.copy(name, payload, origin?.remainingMs() == null ? this.isFullForTells : this.isFull)
     } catch (error) {
       reject(this.cell, { name, payload, origin }, 'not-serializable', toError(error))
       return REJECTED
@@ -119,16 +133,22 @@ export class RouterRef extends CopyingRef {
     return queuedFor(this)! >= room
   }
 
-  protected override copy(name: string, payload: unknown): unknown {
+  protected get isFullForTells(): boolean {
+    return this.queue !== null && queuedFor(this)! >= this.queue.roomForTells
+  }
+
+  protected override copy(name: string, payload: unknown, isFull: boolean): unknown {
     if (name === '$add' && !((Object(payload).ref ?? payload) instanceof CopyingRef)) this.#hasPlainTargets = true
     const isControl = name.startsWith('$') && name !== '$broadcast'
-    return isControl || this.#hasPlainTargets ? payload : super.copy(name, payload)
+    return isControl || this.#hasPlainTargets ? payload : super.copy(name, payload, isFull)
   }
 }
 
 /** The ref of a threaded actor. It holds the state that outlives a restart. */
 export class ProxyRef extends CopyingRef implements ThreadLoad {
   #onEmpty: (() => void) | null = null
+  /** Whether its mailbox waits for room in the thread. */
+  #isPaused = false
   /** Null between the end of a thread and the start of the next one. */
   thread: Thread | null = null
   /** Starts the next thread of a proxy that has resumed after the end of the last one. Null before the setup. */
@@ -162,6 +182,10 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     return this.cell.queued + this.load >= this.maxQueued
   }
 
+  protected get isFullForTells(): boolean {
+    return this.cell.queued + this.load >= this.maxTells
+  }
+
   override ask(name: string, payload?: unknown, options?: AskOptions): Promise<never> {
     const { startFailure, cell } = this
     if (startFailure === null || !cell.isRestarting || isRefused(name, options))
@@ -170,6 +194,17 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     if (startFailure.outlasts(options?.timeoutMs ?? cell.host.askTimeoutMs))
       return this.rejectedAsk(name, payload, 'stopped', startFailure.error)
     return super.ask(name, payload, options)
+  }
+
+  /** Returns a task to the mailbox, and takes no more messages from it until the thread has room. */
+  pauseAt(task: Task): void {
+    this.#isPaused = suspend(this.cell)
+    this.#requeue([task])
+  }
+
+  resume(): void {
+    if (this.#isPaused) resume(this.cell)
+    this.#isPaused = false
   }
 
   whenEmpty(task: () => void): void {
@@ -197,6 +232,8 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
 
   /** The thread may have room. */
   changed(): void {
+    // With room for many, so that the mailbox does not pause at each message.
+    if (this.load < 0.9 * this.maxQueued) this.resume()
     this.admitOffers()
     this.queue?.dispatch()
     if (this.load > 0) return
@@ -208,11 +245,14 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
   giveBack(tasks: readonly Task[], cause?: Error): void {
     for (const task of tasks) if (isMarked(task.payload)) reject(this.cell, task, 'stopped', cause)
     const whole = tasks.filter(({ payload }) => !isMarked(payload))
-    const own = whole.filter((task) => !isShared(task))
+    this.#requeue(whole.filter((task) => !isShared(task)))
+    this.queue?.putBack(whole.filter(isShared))
+  }
+
+  #requeue(tasks: readonly Task[]): void {
     requeue(
       this.cell,
-      own.map(({ name, payload, origin }) => [origin ?? name, payload]),
+      tasks.map(({ name, payload, origin }) => [origin ?? name, payload]),
     )
-    this.queue?.putBack(whole.filter(isShared))
   }
 }

@@ -14,6 +14,7 @@ export interface Task {
 
 /** A task that any thread of a pool may take. */
 export interface SharedTask extends Task {
+  readonly isTell: boolean
   /** Its place in the order of arrival. */
   readonly sequence: number
   /** The time that a thread has to start it. */
@@ -46,5 +47,8 @@ export function reject({ host, path }: Cell, task: Task, reason: DeadLetterReaso
   const { name, payload, origin } = task
   // The sender of a tell learns the cause only from the log.
   if (cause !== undefined && !isAsk(task)) host.logger(path).warn(`"${name}" is a dead letter`, cause)
-  if (origin === null || origin.undelivered(reason, cause)) host.undelivered(reason, path, name, payload, null)
+  const isFullForTell = reason === 'mailbox-full' && !isAsk(task)
+  if (origin !== null && !origin.undelivered(reason, cause)) return
+  if (isFullForTell) host.dropped(reason, path, name, payload, null)
+  else host.undelivered(reason, path, name, payload, null)
 }

@@ -16,7 +16,10 @@ import { isAsk, isShared, isWanted, reject, type SharedTask, type Task } from '.
 import { type Blocker, Watchdog } from './watchdog.ts'
 
 export interface ThreadSettings {
+  /** The maximum of requests that a thread holds. */
   readonly maxQueued: number
+  /** The maximum of tells for one thread. Those beyond `maxQueued` wait in front of it. */
+  readonly maxTells: number
   readonly maxBlockedMs: number
   readonly overdueHandlerMs: number
   readonly interleave: ReadonlySet<string> | null
@@ -31,6 +34,7 @@ interface Held {
   /** Its position among the messages to the thread. */
   readonly position: number
   readonly sentMs: number
+  readonly isTell: boolean
   /** Its deadline, or the time of its cancellation. Infinity for a tell. */
   dueMs: number
   isCancelled: boolean
@@ -65,6 +69,7 @@ export class Thread implements LinkListener {
   readonly #active = new Set<Held>()
   readonly #freeIds: number[] = []
   readonly #hasArgs: boolean = true
+  #heldTells = 0
   #posted = 0
   #received = 0
   #isReceiving = false
@@ -108,6 +113,12 @@ export class Thread implements LinkListener {
   /** The number of requests that it holds. */
   get load(): number {
     return this.#held.size
+  }
+
+  /** Whether a message has to wait in the proxy's mailbox for room. An ask waits only behind tells: an overload of asks is rejected. */
+  delays(task: Task): boolean {
+    const { maxQueued, maxTells } = this.#settings
+    return maxTells > maxQueued && this.load >= maxQueued && (!isAsk(task) || 2 * this.#heldTells > maxQueued)
   }
 
   get isReady(): boolean {
@@ -173,7 +184,9 @@ export class Thread implements LinkListener {
       this.#freeIds.push(id)
       return void reject(this.#cell, task, 'not-serializable', toError(error))
     }
-    const held: Held = { id, name, task, position: this.#posted, sentMs, dueMs, isCancelled: false }
+    const isTell = leftMs === null
+    const held: Held = { id, name, task, position: this.#posted, sentMs, isTell, dueMs, isCancelled: false }
+    if (isTell) this.#heldTells++
     this.#held.set(id, held)
     this.#active.add(held)
     const ask = origin?.inner ?? origin
@@ -373,6 +386,7 @@ export class Thread implements LinkListener {
     this.#held.delete(id)
     this.#active.delete(held)
     this.#freeIds.push(id)
+    if (held.isTell) this.#heldTells--
     this.#hasAdvanced = true
     this.#isBehind = false
     if (held.task !== null) this.#proxy.queue?.progressed(held.task)

@@ -22,9 +22,14 @@ import { simulatedLink } from './simulated-link.ts'
 import { Thread, type ThreadSettings } from './thread.ts'
 import { ownThread, serve, workerLink } from './worker-link.ts'
 
+const MAX_TELLS = 1_000_000
+
 /** The limits of each thread. */
 export interface ThreadOptions {
-  /** Maximum number of messages that a thread holds. Further ones are rejected with `mailbox-full`. Default 10,000. */
+  /**
+   * Maximum number of messages that wait for a thread. Further ones are rejected with `mailbox-full`. Default: 10,000 asks or offers, and
+   * 1,000,000 tells.
+   */
   readonly maxQueued?: number
   /**
    * A thread is replaced if a tell, a callback, or its module and setup block it for this long, in ms. An ask whose caller waits may
@@ -64,7 +69,8 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
   const { id } = definition
   const { overdueHandlerMs, interleave } = hosted(definition).options!
   const { maxQueued = 10_000, maxBlockedMs = Infinity, resourceLimits = {} } = options
-  const settings = { maxQueued, maxBlockedMs, interleave, overdueHandlerMs: overdueHandlerMs! }
+  const maxTells = options.maxQueued ?? MAX_TELLS
+  const settings = { maxQueued, maxTells, maxBlockedMs, interleave, overdueHandlerMs: overdueHandlerMs! }
   const own = ownThread?.module === module && ownThread.id === id ? ownThread : null
   if (own?.serve !== undefined) throw new InvalidOptionError('threaded', 'actor', EXPECTED_ACTOR, id)
   if (own !== null) own.serve = () => serve(definition, own, options.traceWith)
@@ -72,7 +78,7 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
   const setUp = (ctx: Context<object>): Handlers<object> => {
     // Each new thread would start another one.
     if (own !== null) throw new InvalidOptionError('threaded', 'module', EXPECTED_MODULE, module)
-    const proxy = refAs(ProxyRef, ctx.self, maxQueued)
+    const proxy = refAs(ProxyRef, ctx.self, settings)
     const { host } = proxy.cell
     if (!warnedSystems.has(host)) for (const warning of warningsAbout(resourceLimits)) ctx.log.warn(warning)
     warnedSystems.add(host)
@@ -85,23 +91,22 @@ export function threaded(file: string, definition: AnyActor, options: ThreadOpti
 }
 
 function threadingWith(settings: ThreadSettings): Threading {
-  const { maxQueued } = settings
   const ofRouter: Threading = {
-    refTo: (cell) => new RouterRef(cell, maxQueued),
+    refTo: (cell) => new RouterRef(cell, settings),
     get ofRouter() {
       return ofRouter
     },
   }
   return {
-    refTo: (cell) => new ProxyRef(cell, maxQueued),
+    refTo: (cell) => new ProxyRef(cell, settings),
     ofRouter,
-    queueFor: (pool) => new PoolQueue(refAs(RouterRef, pool, maxQueued), settings),
+    queueFor: (pool) => new PoolQueue(refAs(RouterRef, pool, settings), settings),
   }
 }
 
 /** An actor that calls the setup of another one as its own has a plain ref. */
-function refAs<R>(Class: new (cell: Cell, maxQueued: number) => R, ref: AnyRef, maxQueued: number): R {
-  return ref instanceof Class ? ref : new Class((ref as LocalRef<object>).target as Cell, maxQueued)
+function refAs<R>(Class: new (cell: Cell, settings: ThreadSettings) => R, ref: AnyRef, settings: ThreadSettings): R {
+  return ref instanceof Class ? ref : new Class((ref as LocalRef<object>).target as Cell, settings)
 }
 
 const EXPECTED_ACTOR = 'the only threaded actor of its protocol in its module'
@@ -138,6 +143,7 @@ function proxyHandlers(
   const running = (): Thread => {
     proxy.thread ??= new Thread(proxy, settings, link, (failure) => {
       proxy.thread = null
+      proxy.resume()
       if (onEnd !== null) onEnd()
       else if (failure !== null) cell.fail(failure)
       else if (!cell.isEnding) ctx.stop()
@@ -157,7 +163,10 @@ function proxyHandlers(
   cell.incarnation!.atEnd(() => proxy.thread?.end())
   return {
     unhandled(name, payload) {
-      running().send({ name, payload, origin: cell.takeOrigin(), trace: cell.host.tracing?.save() })
+      const thread = running()
+      const task = { name, payload, origin: cell.takeOrigin(), trace: cell.host.tracing?.save() }
+      if (thread.delays(task)) proxy.pauseAt(task)
+      else thread.send(task)
       proxy.changed()
       return Forwarded.instance
     },
