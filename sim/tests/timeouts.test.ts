@@ -111,7 +111,7 @@ test('a timeout names a singleton without a host', async (t) => {
   const service = () => actor(Service, () => ({ get: () => 1 }))
   const { started, timeoutOf } = await cluster(
     'ab',
-    (system, name) => name === 'b' && singleton(system, { name: 'one', service }),
+    (system, name) => name === 'b' && singleton(system, { name: 'one', service, role: 'none' }),
   )
   t.regex(await timeoutOf(started.b.ask('get')), /^timeout: .*singleton "one" has no host/)
 })

@@ -56,13 +56,25 @@ interface Participant {
 
 const participants = new WeakMap<SimulatedNode, Participant>()
 
-/** Starts a node that sends messages to the singleton, may host it, and leaves in order at times. */
+/** The times after which a node calls `singleton`, in ms. They are few, so that several late nodes call it together. */
+const CALL_DELAYS_MS = [0, 0, 0, 0, 1_500, 4_000]
+
+/** Starts a node that sends messages to the singleton, may host it, and leaves in order at times. Some are plain members at first. */
 export async function enter(
   node: SimulatedNode,
   behavior: SingletonBehavior,
   options: Partial<CreateSystemOptions> = {},
 ): Promise<void> {
   const system = await join(node, {}, options)
+  const delayMs = CALL_DELAYS_MS[node.random.below(CALL_DELAYS_MS.length)]!
+  if (delayMs === 0) return void takePart(node, system, behavior)
+  system.after(delayMs, () => {
+    takePart(node, system, behavior)
+    participants.get(node)!.stays = true
+  })
+}
+
+function takePart(node: SimulatedNode, system: ActorSystem, behavior: SingletonBehavior): void {
   const desk = singleton(system, {
     name: 'desk',
     service: (fence) => service(node, system.uid, fence, behavior),

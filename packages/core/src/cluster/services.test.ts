@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import {
   type Actor,
   AskError,
@@ -265,7 +266,10 @@ test('bufferMessages and bufferBytes limit the messages that wait for a host; fu
   const cluster = new Cluster()
   const limits = { role: 'desk', bufferMessages: 3, bufferBytes: 1_000 }
   const a = await cluster.add(limits)
-  for (const n of [1, 2, 3, 4]) a.desk.tell('put', n)
+  t.deepEqual(
+    [1, 2, 3, 4].map((n) => a.desk.tell('put', n)),
+    [true, true, true, false],
+  )
   const full = await t.throwsAsync(cluster.world.during(a.desk.ask('put', 5)))
 
   t.is(
@@ -284,20 +288,62 @@ test('bufferMessages and bufferBytes limit the messages that wait for a host; fu
   await cluster.world.stop()
 })
 
-test('1,000 messages or 1 MiB wait on each node for a host by default', async (t) => {
-  for (const [count, size, kept] of [
-    [1_001, 1, 1_000],
-    [3, 500 * 1024, 2],
-  ] as const) {
-    const world = new World()
-    const node = await world.node('a', { membership: true })
-    const box = actor('box', () => ({ put: (_: string) => {} }))
-    const ref = singleton(node.system, { name: 'box', role: 'none', service: () => box })
-    for (let i = 0; i < count; i++) ref.tell('put', 'x'.repeat(size))
-    await world.time.advance(10)
-    t.is(eventsOf(node, 'dead-letter').length, count - kept)
-    await world.stop()
-  }
+slowTest('a burst to a singleton arrives whole, before its first start and through a handover (law 28)', async (t) => {
+  const cluster = new Cluster()
+  const [a, , c] = await cluster.three()
+  const alone = await cluster.world.node('alone', { membership: true })
+  const early: number[] = []
+  const box = actor('box', () => ({ put: (n: number) => early.push(n) }))
+  const ref = singleton(alone.system, { name: 'box', service: () => box })
+  const numbers = Array.from({ length: 10_000 }, (_, n) => n)
+  t.true(numbers.every((n) => ref.tell('put', n)))
+  await cluster.world.until('all of them', () => early.length === numbers.length)
+
+  // The host is suspended, so that the answer to the handover could overtake the messages that wait for credit.
+  const service = a.system.actorAt('/user/singleton-desk/desk')
+  a.system.suspend(service)
+  t.true(numbers.every((n) => c.desk.tell('put', n)))
+  const left = a.system.stop()
+  await cluster.world.time.advance(500)
+  a.system.resume(service)
+  await cluster.world.during(left)
+  t.true(isDeepStrictEqual([early, cluster.got], [numbers, numbers]))
+  await cluster.world.stop()
+})
+
+for (const end of ['stop', 'crash'])
+  test(`members that do not call singleton block neither its start nor its move after a ${end} (law 16)`, async (t) => {
+    const cluster = new Cluster()
+    await cluster.add({ name: 'other' })
+    const [host, next] = [await cluster.add(), await cluster.add()]
+    await cluster.add({ name: 'other' })
+    t.is((await cluster.where(next)).node, 'n2')
+    if (end === 'stop') await cluster.world.during(host.system.stop())
+    else cluster.world.kill(host)
+    await cluster.world.until('next host', () => eventsOf(next, 'singleton-started').length > 0)
+    t.is((await cluster.where(next)).node, 'n3')
+    await cluster.world.stop()
+  })
+
+test('members that call singleton late and at the same time run one instance (law 16)', async (t) => {
+  const cluster = new Cluster()
+  const members = await cluster.three()
+  let running = 0
+  let most = 0
+  const service = (name: string) => () =>
+    actor('late', (ctx) => {
+      most = Math.max(most, ++running)
+      ctx.onStop(() => void running--)
+      return { where: () => name }
+    })
+  const call = ({ system }: Node) => singleton(system, { name: 'late', service: service(system.name) })
+  const [, ref] = members.slice(1).map(call)
+  await cluster.world.time.advance(300)
+  t.is(await cluster.world.during(ref.ask('where')), 'n2')
+  call(members[0])
+  await cluster.world.time.advance(300)
+  t.deepEqual([await cluster.world.during(ref.ask('where')), most], ['n1', 1])
+  await cluster.world.stop()
 })
 
 test('a singleton answers again when a reply that its handler awaits was lost', async (t) => {
@@ -373,16 +419,14 @@ slowTest('a node that waits for the vote of another logs its name', async (t) =>
     {},
     { log: (_level, _source, text) => void (text.startsWith('singleton') && texts.push(text)) },
   )
-  const seeds = [first.system.address]
-  const silent = await world.node('silent', { seeds, membership: { probePeriodMs: 100, stableAfterMs: 300 } })
-  await world.until('all are up', () => isMember(second, 3) && isMember(silent, 3))
+  const silent = await cluster.add()
+  await cluster.where(second)
+  silent.system.suspend(silent.system.actorAt('/user/singleton-desk'))
 
   await world.during(first.system.stop())
   await world.until('it says so', () => texts.length > 0)
 
-  t.deepEqual(texts, [
-    'singleton "desk" is waiting for silent; check that these nodes are healthy and also call singleton()',
-  ])
+  t.deepEqual(texts, ['singleton "desk" is waiting for n3; check that these nodes are healthy'])
   await world.stop()
 })
 

@@ -39,6 +39,8 @@ export interface ReceptionistSync {
   digest: (told: Told) => void
   /** Asks for all registrations, after a lost message. */
   again: (asking: { readonly node: string }) => void
+  /** Whether an actor of this node is registered under a protocol now. Clients get no answer. */
+  hasLocal: (protocol: string) => boolean | undefined
   /** A warning of a server for the log of its client. */
   warn: (warning: string) => void
   /** From this node only. */
@@ -169,6 +171,12 @@ class Syncing {
   again(sent: unknown): void {
     const peer = this.#peers.get(this.#said(sent).node ?? '')
     if (peer !== undefined) this.#tellAll(peer)
+  }
+
+  hasLocal(sent: unknown): boolean | undefined {
+    if (!(sent instanceof FromPeer) || typeof sent.payload !== 'string' || this.#peers.get(sent.uid)?.client)
+      return undefined
+    return this.#receptionist.local(sent.payload).length > 0
   }
 
   warn(sent: unknown): void {

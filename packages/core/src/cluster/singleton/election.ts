@@ -3,6 +3,7 @@ import { power } from '../../runtime/power.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import type { Member } from '../../system/members.ts'
 import type { Peers, SingletonManager } from './messages.ts'
+import type { Participants } from './participants.ts'
 
 /** After so many rounds without all votes, the log has a warning. */
 const WARN_AFTER = 40
@@ -28,12 +29,16 @@ export class Campaign {
    * @returns the tenure that all have agreed to; null until then
    */
   collect(again: boolean): number | null {
-    const { election, managers, status } = this.#peers
+    const { candidates, election, managers, status } = this.#peers
     const isNew = election.candidacy === null
     const { tenure, granted } = election.stand(this.#context.clock)
     const missing = this.#missing(granted)
     if (missing.length === 0) return tenure
-    if (isNew || again) for (const { uid } of missing) managers.get(uid)?.tell('claim', { ...status, tenure })
+    if (!isNew && !again) return null
+    for (const member of missing) {
+      candidates.participants.ask(member)
+      managers.get(member.uid)?.tell('claim', { ...status, tenure })
+    }
     return null
   }
 
@@ -43,8 +48,7 @@ export class Campaign {
     if (candidacy === null || ++candidacy.rounds !== WARN_AFTER) return
     const names = this.#missing(candidacy.granted).map(({ name }) => name)
     this.#context.log.warn(
-      `singleton "${this.#singleton}" is waiting for ${names.join(', ')}; ` +
-        'check that these nodes are healthy and also call singleton()',
+      `singleton "${this.#singleton}" is waiting for ${names.join(', ')}; check that these nodes are healthy`,
     )
   }
 
@@ -119,10 +123,11 @@ export class Election {
   }
 }
 
-/** Decides which member is to host the singleton, as far as this node knows: the oldest that is up and has not given up. */
+/** Decides which member is to host the singleton, as far as this node knows: the oldest participant that is up and has not given up. */
 export class Candidates {
   /** Whether this node is about to stop. */
   isLeaving = false
+  readonly participants: Participants
   readonly #node: { readonly uid: string; readonly members: readonly Member[] }
   readonly #role: string | null
   /** The uids of the other members that have given up. */
@@ -133,14 +138,19 @@ export class Candidates {
   #isOver = false
 
   /** @param role of the members that may host it; null for all */
-  constructor(node: { readonly uid: string; readonly members: readonly Member[] }, role: string | null) {
+  constructor(
+    node: { readonly uid: string; readonly members: readonly Member[] },
+    role: string | null,
+    participants: Participants,
+  ) {
+    this.participants = participants
     this.#node = node
     this.#role = role
   }
 
-  /** All members of the role that are not down, the oldest first. */
+  /** All members that may host it and are not down, the oldest first. */
   get all(): readonly Member[] {
-    return this.#node.members.filter((member) => member.state !== 'down' && this.#hasRole(member))
+    return this.#node.members.filter((member) => member.state !== 'down' && this.#mayHost(member))
   }
 
   /** Members that are up and have not given up. */
@@ -160,16 +170,25 @@ export class Candidates {
   }
 
   #isStaying(member: Member): boolean {
-    return member.state === 'up' && this.#hasRole(member) && !(this.isLeaving && member.uid === this.#node.uid)
+    return member.state === 'up' && this.#mayHost(member) && !(this.isLeaving && member.uid === this.#node.uid)
   }
 
-  #hasRole({ roles }: Member): boolean {
-    return this.#role === null || roles.includes(this.#role)
+  #mayHost({ uid, roles }: Member): boolean {
+    return (this.#role === null || roles.includes(this.#role)) && !this.participants.isAbsent(uid)
   }
 
   /** Whether this node is to host it. */
   get isChosen(): boolean {
     return !this.#isOver && this.chosen?.uid === this.#node.uid && !this.isSelfDown
+  }
+
+  /** Whether this node is to host it, if no older member turns out to have a manager. */
+  get isFirstPresent(): boolean {
+    const { uid, members } = this.#node
+    const first = members.find(
+      (member) => this.#isWilling(member) && (member.uid === uid || this.participants.isPresent(member.uid)),
+    )
+    return first?.uid === uid && !this.isSelfDown
   }
 
   /** Whether another member would host it if this node gave up. */

@@ -1,5 +1,6 @@
 import type { Context } from '../../actor/context.ts'
 import type { Deferred } from '../../actor/protocol.ts'
+import { queuedFor } from '../../actor/queued-for.ts'
 import type { ActorRef, Ref } from '../../actor/ref.ts'
 import { fenceOf } from './election.ts'
 import type { Peers, SingletonManager } from './messages.ts'
@@ -22,6 +23,8 @@ export class Tenure {
   cannotStart = false
   /** It handles its last messages, and then stops. */
   isDraining = false
+  /** It stops without its last messages. */
+  isCutShort = false
   #incarnations = 0
 
   constructor(number: number) {
@@ -46,13 +49,19 @@ export class Tenure {
 export class HandOver {
   readonly #context: Context<SingletonManager>
   readonly #peers: Peers
+  readonly #name: string
+  /** How long it may take. Then the service stops at once. */
   readonly #limitMs: number
 
-  /** @param limitMs how long it may take. Then the service stops at once */
-  constructor(context: Context<SingletonManager>, peers: Peers, limitMs: number) {
+  constructor(
+    context: Context<SingletonManager>,
+    peers: Peers,
+    settings: { readonly name: string; readonly handOverMs: number },
+  ) {
     this.#context = context
     this.#peers = peers
-    this.#limitMs = limitMs
+    this.#name = settings.name
+    this.#limitMs = settings.handOverMs
   }
 
   /** To be called when this node itself has stopped sending. */
@@ -67,18 +76,26 @@ export class HandOver {
     if (tenure.ref === null || tenure.moveUntilMs === null) return
     // If this node is down, another one hosts the singleton, or will soon.
     const isLate = tenure.moveUntilMs <= this.#context.clock.now() || candidates.isSelfDown
-    if (tenure.isDraining) {
-      if (isLate) this.#context.stop(tenure.ref)
-      return
-    }
+    if (isLate) return void this.#cutShort(tenure, tenure.ref)
+    if (tenure.isDraining) return
     const missing = [...tenure.told].filter((uid) => !tenure.held.has(uid) && candidates.isThere(uid))
-    if (missing.length === 0 || isLate) {
+    if (missing.length === 0) {
       tenure.isDraining = true
-      this.#context.stop(tenure.ref, { drain: !isLate })
+      this.#context.stop(tenure.ref, { drain: true })
       return
     }
     if (!again) return
     for (const uid of missing) managers.get(uid)?.tell('hold', { ...status, tenure: tenure.number })
+  }
+
+  #cutShort(tenure: Tenure, ref: Ref<never>): void {
+    if (tenure.isCutShort) return
+    tenure.isCutShort = true
+    if (queuedFor(ref)! > 0)
+      this.#context.log.warn(
+        `singleton "${this.#name}" stops with unhandled messages, which are dead letters; see handOverMs`,
+      )
+    this.#context.stop(ref)
   }
 }
 

@@ -6,8 +6,7 @@ import { checkActor } from '../../actor/spawn-options.ts'
 import type { Terminated } from '../../actor/watcher.ts'
 import { resumeAfterWork } from '../../supervision/strategies.ts'
 import { STOP, type Supervision, type Supervisor } from '../../supervision/supervision.ts'
-import type { ActorSystem } from '../../system/actor-system.ts'
-import { internalsOf } from '../../system/internals.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
 import { Campaign, Candidates, isRefusal, isTenure } from './election.ts'
 import { Departure, HandOver, Tenure } from './hand-over.ts'
 import {
@@ -20,6 +19,7 @@ import {
   type Vote,
 } from './messages.ts'
 import type { SingletonSettings } from './options.ts'
+import { Participants } from './participants.ts'
 import { HostTracker, type SingletonProxy, type SingletonRoute } from './proxy.ts'
 
 /** How often messages that may be lost are repeated, in ms. */
@@ -38,31 +38,32 @@ const MAX_FAILED_SETUPS = 5
 
 /** The parts of a node that a manager works with. */
 export interface SingletonPost {
-  readonly system: ActorSystem
+  readonly system: LocalSystem
   readonly route: SingletonRoute
   readonly proxy: Ref<SingletonProxy>
 }
 
 /**
- * Decides whether the singleton runs on this node. It runs on the oldest member that is up, once all other members of the role
+ * Decides whether the singleton runs on this node. It runs on the oldest participant that is up, once all other participants of the role
  * have agreed, and none of them hosts it. Members that are down are not asked. So after a crash of the host the next one
  * starts when the membership has decided that it is down, and not before.
  */
 export function singletonManager<P>(settings: SingletonSettings<P>, post: SingletonPost): Actor<SingletonManager> {
   const token = managerProtocol(settings.name)
   return actor(token, (context) => {
-    const manager = new Managing(context, settings as SingletonSettings<never>, post)
+    const participants = new Participants(post.system, token.id, () => context.self.tell('absent'))
+    const manager = new Managing(context, settings as SingletonSettings<never>, post, participants)
     let reviewed: unknown = null
     const changed = (isDown: boolean): void => {
       // A member table reports many changes with one list, and each review scans that list.
-      if (internalsOf(post.system).hasMemberTable) {
+      if (post.system.hasMemberTable) {
         if (!isDown && post.system.members === reviewed) return
         reviewed = post.system.members
       }
       context.self.tell('changed', isDown)
     }
     const unsubscribe = post.system.events.subscribe((event) => {
-      if ('member' in event) changed(event.type === 'member-down')
+      if ('member' in event) changed(event.type === 'member-down' && !participants.isAbsent(event.member.uid))
       else if (event.type === 'actor-failed' && isRefusal(event.error)) context.self.tell('refused', event.path)
     })
     context.onStop(() => {
@@ -71,7 +72,7 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
     })
     context.register(token)
     // With a member table, only a node that is to host the singleton needs the other managers.
-    if (!internalsOf(post.system).hasMemberTable) context.subscribe(token, 'peers')
+    if (!post.system.hasMemberTable) context.subscribe(token, 'peers')
     context.every(RETRY_MS, 'tick')
     return manager
   })
@@ -98,17 +99,22 @@ class Managing {
   /** When this node may take over at the earliest. */
   #takeoverMs = 0
 
-  constructor(context: Context<SingletonManager>, settings: SingletonSettings<never>, post: SingletonPost) {
+  constructor(
+    context: Context<SingletonManager>,
+    settings: SingletonSettings<never>,
+    post: SingletonPost,
+    participants: Participants,
+  ) {
     const { system, route, proxy } = post
     this.#context = context
     this.#settings = settings
     this.#post = post
-    this.#followsPeers = !internalsOf(system).hasMemberTable
-    this.#candidates = new Candidates(system, settings.role)
+    this.#followsPeers = !system.hasMemberTable
+    this.#candidates = new Candidates(system, settings.role, participants)
     this.#peers = new Peers(context.self, this.#candidates)
     this.#campaign = new Campaign(context, settings.name, system, this.#peers)
     this.#tracker = new HostTracker(context, route, proxy)
-    this.#handOver = new HandOver(context, this.#peers, settings.handOverMs)
+    this.#handOver = new HandOver(context, this.#peers, settings)
     this.#departure = new Departure(context, this.#peers, proxy, settings.handOverMs)
   }
 
@@ -145,7 +151,7 @@ class Managing {
       this.#tracker.found(service, tenure, from as ActorRef<SingletonManager>)
       this.#proceedDeparture()
     }
-    if (internalsOf(this.#post.system).hasMemberTable && !this.#tracker.isNew(tenure))
+    if (this.#post.system.hasMemberTable && !this.#tracker.isNew(tenure))
       from.tell('hosted', { ...this.#peers.status, tenure })
     this.#review()
   }
@@ -159,8 +165,8 @@ class Managing {
     const { from, tenure } = held
     if (this.#peers.learn(held) === null || !isTenure(tenure)) return
     this.#tracker.hold(tenure)
-    // Arrives after all messages of this node to the singleton, because the connection keeps their order.
-    from.tell('held', { ...this.#peers.status, tenure })
+    // The answer must arrive after all messages of this node to the singleton. The host asks again.
+    if (!this.#tracker.hasUnsent) from.tell('held', { ...this.#peers.status, tenure })
   }
 
   held(held: Held): void {
@@ -189,7 +195,9 @@ class Managing {
     const { managers } = this.#peers
     managers.clear()
     for (const ref of refs) {
-      if (ref instanceof ActorRef && ref.nodeUid !== this.#post.system.uid) managers.set(ref.nodeUid, ref)
+      if (!(ref instanceof ActorRef) || ref.nodeUid === this.#post.system.uid) continue
+      managers.set(ref.nodeUid, ref)
+      this.#candidates.participants.met(ref.nodeUid)
     }
     if (this.#tenure !== null) this.#peers.tellHosting(this.#tenure, false)
     this.#review(true)
@@ -198,6 +206,11 @@ class Managing {
   changed(isDown: boolean): void {
     if (isDown) this.#takeoverMs = this.#nowMs + TAKEOVER_DELAY_MS
     this.#review()
+  }
+
+  absent(): void {
+    this.#review(true)
+    this.#proceedDeparture()
   }
 
   refused(path: string): void {
@@ -210,6 +223,7 @@ class Managing {
   tick(): void {
     this.#ticks++
     if (this.#ticks % TELL_EVERY === 0) this.#tellAgain()
+    this.#askAhead()
     this.#campaign.tick()
     if (this.#tenure !== null) this.#handOver.proceed(this.#tenure, true)
     this.#review(true)
@@ -250,15 +264,19 @@ class Managing {
    * @param again whether to repeat messages that may be lost
    */
   #review(again = false): void {
-    const { isChosen } = this.#candidates
+    const { isChosen, chosen, participants } = this.#candidates
     const tenure = this.#tenure
     if (tenure !== null) {
       // After two clusters have joined, resources may know a later tenure. Then this node begins a new one.
       const isLatest = this.#peers.election.known <= tenure.number
-      if (!(isChosen && isLatest) && tenure.moveUntilMs === null) this.#beginMove(tenure)
+      const stays = isLatest && (isChosen || this.#candidates.isFirstPresent)
+      if (!stays && tenure.moveUntilMs === null) this.#beginMove(tenure)
       return
     }
-    if (!isChosen) return void this.#campaign.end()
+    if (!isChosen) {
+      if (chosen !== undefined && this.#post.route.target === null) participants.ask(chosen)
+      return void this.#campaign.end()
+    }
     if (!this.#followsPeers) this.#context.subscribe(managerProtocol(this.#settings.name), 'peers')
     this.#followsPeers = true
     const agreed = this.#campaign.collect(again)
@@ -307,6 +325,14 @@ class Managing {
   /** Does nothing unless this node is about to stop. */
   #proceedDeparture(): void {
     this.#departure.proceed(this.#tenure !== null, this.#tracker.host)
+  }
+
+  /** A member that has answered in good times cannot hold up a later election, even if it crashes or stalls. */
+  #askAhead(): void {
+    const { participants } = this.#candidates
+    if (this.#ticks % TELL_EVERY === 0) participants.prune()
+    if (!this.#followsPeers) return
+    for (const member of this.#candidates.all) if (member.reachable) participants.ask(member)
   }
 
   #tellAgain(): void {

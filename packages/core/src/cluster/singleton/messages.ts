@@ -25,11 +25,13 @@ export interface SingletonManager {
 
   // From this node only
   peers: (refs: readonly Ref<SingletonManager>[]) => void
-  /** @param isDown whether a member is down; otherwise something else about members has changed */
+  /** @param isDown whether a member is down that may have had a manager; otherwise something else about members has changed */
   changed: (isDown: boolean) => void
   /** A resource has refused the fencing token of the actor at that path. */
   refused: (path: string) => void
   tick: () => void
+  /** A member has turned out to have no manager. */
+  absent: () => void
   ended: (notice: Terminated) => void
   /** This node is about to stop. @returns answered when the singleton has moved, and buffered messages are on their way */
   leave: () => Deferred<void>
@@ -89,6 +91,7 @@ export class Peers {
   learn(status: Status): string | null {
     const uid = senderOf(status)
     if (uid === null) return null
+    this.candidates.participants.met(uid)
     this.election.heard(status.known)
     this.candidates.heard(status.gaveUp)
     return uid

@@ -23,9 +23,9 @@ export interface SingletonOptions<P> {
    * hosts it. If you set a supervision that gives up, the next oldest member hosts it then.
    */
   readonly supervise?: Supervision
-  /** Maximum of messages that wait on one node while there is no host. Further ones are rejected. Default 1,000. */
+  /** Maximum of messages that wait on one node while there is no host. Further ones are rejected. Default 1,000,000. */
   readonly bufferMessages?: number
-  /** Maximum size of their payloads together, as CBOR, in bytes. Default 1 MiB. */
+  /** Maximum size of their payloads together, as CBOR, in bytes. Default 128 MiB. */
   readonly bufferBytes?: number
   /** How long a hand-over may take, in ms. Then the messages that it has not handled are lost. Default 4,000. */
   readonly handOverMs?: number
@@ -54,8 +54,8 @@ export function checkSingletonOptions<P>(options: SingletonOptions<P>): Singleto
   return {
     role: null,
     supervise: undefined,
-    bufferMessages: 1_000,
-    bufferBytes: 1024 * 1024,
+    bufferMessages: 1_000_000,
+    bufferBytes: 128 * 1024 * 1024,
     // Less than the default of `stopPhaseTimeoutMs`, 5,000.
     handOverMs: 4_000,
     ...defined(options),

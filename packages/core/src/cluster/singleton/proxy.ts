@@ -1,12 +1,15 @@
 import { actor } from '../../actor/actor.ts'
+import type { Cell } from '../../actor/cell/cell.ts'
 import { relay } from '../../actor/cell/incarnation.ts'
 import { explainTimeout } from '../../actor/cell/lateness.ts'
+import { LocalRef } from '../../actor/cell/local-ref.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Forwarded, type Protocol, protocol } from '../../actor/protocol.ts'
 import type { ActorRef, AnyRef, Ref } from '../../actor/ref.ts'
 import type { Terminated } from '../../actor/watcher.ts'
 import type { Cbor } from '../../codec/cbor.ts'
+import { RemoteRef } from '../../remoting/peers/remote-ref.ts'
 import { encodePayload } from '../../remoting/wire/envelopes.ts'
 import type { SingletonManager } from './messages.ts'
 import { SingletonBufferFullError } from './options.ts'
@@ -36,6 +39,64 @@ export interface SingletonBuffer {
   lost(reason: DeadLetterReason, message: string, payload: unknown): void
 }
 
+/** The ref that `singleton` returns. A tell learns here whether it has room, before the proxy gets it. */
+export class SingletonRef<P> extends LocalRef<P> {
+  readonly #route: SingletonRoute
+  readonly #buffer: SingletonBuffer
+  /** The size of the tells that it has given to the proxy since that last had no messages, in bytes. */
+  #toldBytes = 0
+
+  constructor(proxy: Ref<SingletonProxy>, route: SingletonRoute, buffer: SingletonBuffer) {
+    super((proxy as LocalRef<never>).target)
+    this.#route = route
+    this.#buffer = buffer
+  }
+
+  override get reportsRejections(): boolean {
+    return true
+  }
+
+  override tell(name: string, payload?: unknown): boolean {
+    const proxy = this.target as Cell
+    if (typeof name !== 'string' || proxy.isEnding || proxy.stopped) return super.tell(name, payload)
+    const waiting = proxy.queued + proxy.stashed
+    const { target } = this.#route
+    if (waiting === 0) this.#toldBytes = 0
+    try {
+      if (target !== null && waiting === 0) return this.#tellHost(target as ActorRef<Messages>, name, payload)
+      if (target === null && !this.#takesRoom(waiting, name, payload)) return this.#reject(name, payload)
+    } catch {
+      // The proxy reports a payload that cannot be encoded.
+    }
+    return super.tell(name, payload)
+  }
+
+  #tellHost(target: ActorRef<Messages>, name: string, payload: unknown): boolean {
+    return target.tell(name, payload) || (!target.reportsRejections && this.#reject(name, payload))
+  }
+
+  #takesRoom(waiting: number, name: string, payload: unknown): boolean {
+    const { bufferMessages, bufferBytes } = this.#buffer
+    const sizeBytes = sizeOf(this.#buffer, name, payload)
+    if (waiting >= bufferMessages || this.#toldBytes + sizeBytes > bufferBytes) return false
+    this.#toldBytes += sizeBytes
+    return true
+  }
+
+  #reject(name: string, payload: unknown): false {
+    this.#buffer.lost('mailbox-full', name, payload)
+    return false
+  }
+}
+
+type Messages = Record<string, (payload: unknown) => void>
+
+/** @throws {NotSerializableError | FrameTooLargeError} */
+function sizeOf({ cbor }: SingletonBuffer, name: string, payload: unknown): number {
+  const { start, end } = encodePayload(cbor, payload, name)
+  return end - start
+}
+
 /**
  * Stands for a singleton on one node: forwards messages to the host, and buffers them while there is none. Messages of one
  * sender stay in order.
@@ -57,6 +118,10 @@ class Proxying {
     this.#context = context
     this.#route = route
     this.#buffer = buffer
+    context.onStop(() => {
+      if (this.#buffered > 0)
+        context.log.warn(`singleton "${buffer.name}" has no host, so its buffered messages are dead letters`)
+    })
   }
 
   $flushed(): void {
@@ -79,11 +144,10 @@ class Proxying {
   }
 
   #keep(name: string, payload: unknown): Forwarded | undefined {
-    const { bufferMessages, bufferBytes, cbor } = this.#buffer
+    const { bufferMessages, bufferBytes } = this.#buffer
     let sizeBytes = 0
     try {
-      const { start, end } = encodePayload(cbor, payload, name)
-      sizeBytes = end - start
+      sizeBytes = sizeOf(this.#buffer, name, payload)
     } catch (error) {
       return this.#refuse('not-serializable', name, payload, error)
     }
@@ -99,7 +163,7 @@ class Proxying {
 
   #whyNoHost(): string | null {
     if (this.#route.target !== null) return null
-    return `singleton "${this.#buffer.name}" has no host; check that all members are reachable and call singleton(), and see the log for a failing setup`
+    return `singleton "${this.#buffer.name}" has no host; check that all members are reachable, and see the log for a failing setup`
   }
 
   #release(): void {
@@ -123,7 +187,8 @@ export class HostTracker {
   readonly #proxy: Ref<SingletonProxy>
   /** The manager of the last known host; null if that was this node. */
   #host: ActorRef<SingletonManager> | null = null
-  /** The latest tenure that this node has sent to. */
+  /** The service of the latest tenure that this node has sent to, and that tenure. */
+  #service: AnyRef | null = null
   #tenure = 0
   /** The latest tenure that accepts no more messages. */
   #held = 0
@@ -139,6 +204,11 @@ export class HostTracker {
   /** The manager of the other node that hosts the singleton; null without one. */
   get host(): ActorRef<SingletonManager> | null {
     return this.#route.target === null ? null : this.#host
+  }
+
+  /** Whether messages for the last known host still wait on this node. */
+  get hasUnsent(): boolean {
+    return this.#service instanceof RemoteRef && this.#service.hasUnsent
   }
 
   /** Whether `uid` is the last known host, and another node. */
@@ -157,6 +227,7 @@ export class HostTracker {
   /** @param host the manager of the node where `service` runs; null for this node */
   found(service: AnyRef, tenure: number, host: ActorRef<SingletonManager> | null): void {
     this.#host = host
+    this.#service = service
     this.#tenure = tenure
     this.#isCutOff = false
     this.#route.target = service

@@ -7,11 +7,11 @@ import { LocalSystem } from '../../system/local-system.ts'
 import { singletonManager } from './manager.ts'
 import type { SingletonManager } from './messages.ts'
 import { checkSingletonOptions, type SingletonOptions } from './options.ts'
-import { SingletonRoute, singletonProxy } from './proxy.ts'
+import { SingletonRef, SingletonRoute, singletonProxy } from './proxy.ts'
 
 /**
- * An actor that runs once in the cluster: on the oldest member that is up, of a role if you set one. Call it on every node,
- * right after `createSystem`. The singleton does not start before all nodes have called it.
+ * An actor that runs once in the cluster: on the oldest member that has called this function, of a role if you set one. Call it on
+ * each node that may host it or sends to it.
  *
  * A host that was paused may be replaced without knowing it. So send the fencing token with each request to a resource:
  * `fenced` of `@troupe/strategies/failover` refuses older ones.
@@ -40,7 +40,7 @@ export function singleton<P>(system: ActorSystem, options: SingletonOptions<P>):
     bufferBytes,
     cbor: system.cbor,
     lost: (reason: 'mailbox-full', message: string, payload: unknown) =>
-      system.undelivered(reason, target, message, payload, null),
+      system.dropped(reason, target, message, payload, null),
   }
   const supervise = alwaysRestart
   const proxy = system.spawn<never>(singletonProxy(route, buffer), { name: proxyName, supervise })
@@ -53,5 +53,5 @@ export function singleton<P>(system: ActorSystem, options: SingletonOptions<P>):
     // The stop goes on, also when the singleton could not move in time.
     await manager.ask('leave', undefined, { timeoutMs: 2 * handOverMs }).catch(() => {})
   })
-  return proxy
+  return new SingletonRef<P>(proxy, route, buffer)
 }
