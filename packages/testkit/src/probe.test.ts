@@ -310,7 +310,7 @@ test('the outcome is failed if a handler rethrows the error of its own ask', asy
   t.like(knocked.error, { name: 'AskError', target: '/user/other' })
 })
 
-test('the outcome is abandoned if the actor stops during the message', async (t) => {
+test('a reply that is deferred while the actor stops is abandoned after the stop timeout', async (t) => {
   const alone = await behave(
     actor('ending', (ctx) => ({
       end: () => {
@@ -320,8 +320,10 @@ test('the outcome is abandoned if the actor stops during the message', async (t)
     })),
   )
   const ending = await alone.handle('end')
-  t.like(ending, { outcome: 'abandoned', reply: undefined, error: null })
+  t.like(ending, { outcome: 'waiting', reply: undefined, error: null })
   t.deepEqual(ending.effects, [{ type: 'stop', to: '/user/subject', drain: false }])
+  await alone.advance(5_000)
+  await t.throwsAsync(ending.answer, { code: 'ASK_UNKNOWN' })
 })
 
 interface Boss {

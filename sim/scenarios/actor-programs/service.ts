@@ -1,7 +1,29 @@
-import { type Actor, actor, bounded, type Context, type Deferred, type Protocol, protocol } from '@troupe/core'
+import {
+  type Actor,
+  actor,
+  bounded,
+  type Context,
+  type Deferred,
+  type Forwarded,
+  type Handlers,
+  type Protocol,
+  protocol,
+  type Ref,
+} from '@troupe/core'
 import { threaded } from '@troupe/core/threads'
 import type { Journal } from './journal.ts'
-import type { Request, Wait } from './program.ts'
+import type { Ending, Request, Wait } from './program.ts'
+
+type Answer = string | Deferred<string> | Forwarded
+
+interface Filing {
+  file: (request: Request) => string
+}
+
+interface Assistant extends Filing {
+  lookUp: () => boolean
+  run: (task: () => void) => void
+}
 
 interface Owed {
   readonly request: Request
@@ -38,7 +60,7 @@ const press = actor('press', () => ({
 }))
 
 /** Takes forwarded requests, and asks its press. */
-const clerk = actor('clerk', (ctx) => {
+const clerk = actor(protocol<Filing>('clerk'), (ctx) => {
   const own = ctx.spawn(press)
   return {
     file(request: Request) {
@@ -49,7 +71,7 @@ const clerk = actor('clerk', (ctx) => {
   }
 })
 
-const assistant = actor('assistant', () => ({
+const assistant = actor(protocol<Assistant>('assistant'), () => ({
   lookUp: () => true,
   run: (task: () => void) => task(),
   file: (request: Request) => journal.world.sleep(request.ms).then(() => answerTo(request)),
@@ -64,9 +86,9 @@ export const session: Actor<object, number> = actor('session', async (ctx, conne
 })
 
 /** Does what each request says. */
-function setup(ctx: Context<Service>) {
+function setup(ctx: Context<Service>): Handlers<Service> {
   const instance = journal.instances++
-  const children = {
+  const children: Record<Extract<Ending, `forward${string}`>, Ref<Filing>> = {
     forward: ctx.spawn(clerk),
     'forward-to-full': ctx.spawn(assistant, { mailbox: bounded({ capacity: 1 }) }),
     'forward-to-stopped': ctx.spawn(assistant),
@@ -92,7 +114,7 @@ function setup(ctx: Context<Service>) {
     return reply
   }
 
-  const end = (request: Request) => {
+  const end = (request: Request): Answer => {
     switch (request.ending) {
       case 'return':
         return answerTo(request)
@@ -113,12 +135,12 @@ function setup(ctx: Context<Service>) {
     }
   }
 
-  const waitAndEnd = async (request: Request) => {
+  const waitAndEnd = async (request: Request): Promise<Answer> => {
     for (const wait of request.waits) await waitFor(wait, request)
     return end(request)
   }
 
-  const handle = (request: Request) => {
+  const handle = (request: Request): Answer | Promise<Answer> => {
     if (stashed.delete(request.mark)) return answerTo(request)
     journal.entryOf(request).runs.push(instance)
     return request.waits.length === 0 ? end(request) : waitAndEnd(request)
@@ -127,8 +149,8 @@ function setup(ctx: Context<Service>) {
   return {
     write: handle,
     read: handle,
-    note: ({ number }: { readonly number: number }) => void journal.tells.set(number, journal.tells.get(number)! + 1),
-    finish: ({ request, reply }: Owed) => reply.resolve(answerTo(request)),
+    note: ({ number }) => void journal.tells.set(number, journal.tells.get(number)! + 1),
+    finish: ({ request, reply }) => reply.resolve(answerTo(request)),
     release: () => ctx.unstash(),
   }
 }

@@ -597,7 +597,7 @@ test('while an actor stops, new messages are dead letters stopping, queued and l
   )
 })
 
-test('a handler that does not end within stopTimeoutMs is killed then: fenced, no clean-ups, watchers hear killed (law 9)', async (t) => {
+test('a handler that does not end within stopTimeoutMs is killed then: fenced, cleaned up, watchers hear killed (law 9)', async (t) => {
   const { runtime, system, events } = await world()
   const log: string[] = []
   const terminated = watcher(system, log)
@@ -626,7 +626,7 @@ test('a handler that does not end within stopTimeoutMs is killed then: fenced, n
   release()
   await runtime.settle()
 
-  t.deepEqual(log, ['stuck killed'])
+  t.deepEqual(log, ['cleaned up', 'stuck killed'])
   t.like(await asked, { outcome: 'unknown', reason: 'stopped' })
   t.deepEqual(events, [
     { type: 'actor-killed', path: '/user/stuck', why: 'a handler did not finish within 300 ms' },
@@ -650,7 +650,7 @@ test('an actor has 5,000 ms to stop unless told otherwise', async (t) => {
   t.true(over)
 })
 
-test('a kill takes children and grandchildren along, the youngest first, and clean-ups get no second call', async (t) => {
+test('a kill takes children and grandchildren along, the youngest first, and starts each cleanup once', async (t) => {
   const { runtime, system, events } = await world()
   const log: string[] = []
   const hanging = actor(protocol<Record<never, never>>('hanging'), (context, depth: number) => {
@@ -668,7 +668,7 @@ test('a kill takes children and grandchildren along, the youngest first, and cle
   await runtime.advance(100)
   await stopped
 
-  t.deepEqual(log, ['cleaning 3'])
+  t.deepEqual(log, ['cleaning 3', 'cleaning 2', 'cleaning 1'])
   t.deepEqual(
     events.map((event) => event.type === 'actor-killed' && event.path),
     ['/user/top', '/user/top/child2', '/user/top/child2/child3'],

@@ -167,6 +167,16 @@ export function neverRefused<A extends AnyActor>(definition: A): A {
   return { ...definition, isNeverRefused: true }
 }
 
+/**
+ * Marks an actor whose handlers are Troupe's. An ask that it forwards or stashes can still end as `not-sent`. Its stop does not wait
+ * for deferred replies: its cleanups finish them, or their callers turn to another node.
+ *
+ * @internal
+ */
+export function builtIn<A extends AnyActor>(definition: A): A {
+  return { ...definition, isBuiltIn: true }
+}
+
 /** Names the messages that change nothing, so that an asker may repeat them. */
 export function withReads<A extends AnyActor>(definition: A, reads: readonly string[]): A {
   return { ...definition, reads }

@@ -51,6 +51,8 @@ export interface AnyActor {
   readonly isRouter?: boolean
   /** Set by `neverRefused`. For the packages of Troupe. */
   readonly isNeverRefused?: boolean
+  /** Set by `builtIn`. For the packages of Troupe. */
+  readonly isBuiltIn?: boolean
   /** Set by `withReads`. For the packages of Troupe. */
   readonly reads?: readonly string[]
   /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */

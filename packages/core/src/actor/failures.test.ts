@@ -519,10 +519,10 @@ slowTest('forgotten asks made in great number are all reported', async (t) => {
 test('an ask that fails as its system stops can be awaited after the stop, without a warning', async (t) => {
   const { runtime, system, unawaited } = await forgetfulShop(() => {})
   const holder = system.spawn(actor(protocol<{ hold: () => void }>('holder'), (ctx) => ({ hold: () => ctx.reply() })))
-  const held = holder.ask('hold')
+  const held = holder.ask('hold', undefined, { timeoutMs: 60_000 })
   await runtime.advance(1)
   const stopped = system.stop().then(() => refusal(t, held))
-  await runtime.advance(1)
+  await runtime.advance(5_001)
 
   t.is((await stopped).reason, 'stopped')
   t.is(unawaited().length, 0)

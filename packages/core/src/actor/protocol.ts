@@ -52,7 +52,9 @@ export type NameAccepting<P, T> = {
 }[MessageName<P>]
 
 /** The value behind a handler's return type, be it given at once, promised or deferred. */
-export type Answered<R> = R extends Forwarded ? never : R extends Deferred<infer T> ? T : Exclude<Awaited<R>, Forwarded>
+export type Answered<R> = Given<Awaited<R>>
+
+type Given<R> = R extends Forwarded ? never : R extends Deferred<infer T> ? T : R
 
 /**
  * One function per message. It may answer at once, with a native promise (the mailbox waits for it), or with
@@ -80,7 +82,7 @@ export type Handlers<P> = {
 // biome-ignore lint/suspicious/noConfusingVoidType: a handler without an answer returns `void`
 export type Answer<R> = [Answered<R>] extends [void]
   ? unknown
-  : R | Answered<R> | Promise<Answered<R> | Forwarded> | Deferred<Answered<R>> | Forwarded
+  : R | Answered<R> | Promise<Answered<R> | Deferred<Answered<R>> | Forwarded> | Deferred<Answered<R>> | Forwarded
 
 /** Phantom of `P` with method shorthand made strict: lets refs narrow, never widen. */
 export type Strict<P> = { [K in keyof P]: P[K] extends (...args: infer A) => infer R ? (...args: A) => R : never }

@@ -1,4 +1,5 @@
 import { isOfClass } from '../brand.ts'
+import { InvalidOptionError } from '../errors.ts'
 import type { UnawaitedAsks } from './ask/answer.ts'
 import type { AskOptions } from './ask/ask.ts'
 import type { OfferOptions } from './ask/offer.ts'
@@ -142,4 +143,10 @@ export function nodeOf(ref: AnyRef): string {
 export function remoteIdOf(ref: AnyRef): string {
   const { nodeUid, uid, path } = ref as ActorRef<never>
   return `${nodeUid}/${uid === 0 ? path : uid}`
+}
+
+/** @throws {InvalidOptionError} for anything else, such as the result of `balanced` */
+export function asActorRef(ref: AnyRef): ActorRef<never> {
+  if (ref instanceof ActorRef) return ref as ActorRef<never>
+  throw new InvalidOptionError('context', 'ref', 'a ref of this system', ref)
 }

@@ -1,3 +1,5 @@
+import type { LateAnswers } from '../actor/ask/late-answers.ts'
+import type { Origin } from '../actor/ask/origin.ts'
 import { isHandlers } from '../actor/cell/promise-of.ts'
 import type { AnyActor } from '../actor/context.ts'
 import type { AnySpawnOptions } from '../actor/spawn-options.ts'
@@ -30,6 +32,9 @@ export interface Life {
   piped?: true
   /** The number of running tasks. */
   tasks: number
+  /** The asks whose replies are deferred. */
+  readonly owed: Set<Origin>
+  readonly late: LateAnswers<QueuedMessage>
   /** Its async setup is pending. */
   isSettingUp?: boolean
 }
@@ -45,6 +50,12 @@ export interface Ending {
   readonly held?: boolean
   /** Children handle their queued messages before they stop. */
   isDraining: boolean
+  /** The stop is graceful, and requests that a handler has begun may still be open. */
+  isFinishing?: boolean
+  /** Set while the actor waits for such requests. A caller may give up at any time, so it checks them periodically. */
+  nextCheck?: Cancellable | undefined
+  /** The end of the time for the requests of this actor and its descendants, once one of them has had to wait. */
+  requestsDueMs?: number
   /** When the time limit is over, on the clock. */
   dueMs: number
   /** Set once the time limit has begun. */
@@ -64,6 +75,8 @@ export interface Cell extends Target {
   restarts: number | null
   /** Runs the set-up, unless that has run. */
   start(): void
+  /** Schedules a turn for each message that can be handled now. */
+  goOn(): void
   /** Begins the end of the actor, or of its incarnation. Continues one that is held. */
   end(towards: number, how?: EndingDetails & { reason?: 'failed' }): void
   /** Fails the actor from outside its handlers. */
@@ -85,9 +98,13 @@ export interface Cell extends Target {
   /** Whether `front` or `back` may have messages in `interleave`. */
   isMixed?: boolean
   stash: QueuedMessage[]
+  /** Whether it has ever queued an ask that a handler has forwarded or stashed. */
+  hasForwarded?: boolean
   readonly line: OfferLine
   /** Turns that are scheduled for this actor. */
   visits: number
+  /** The number of handlers that have started. */
+  turns: number
 
   handlers: Readonly<Record<string, unknown>>
   /** The message that is being handled. */
@@ -124,6 +141,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     state: STARTING,
     restarts: null,
     start: () => setUp(cell),
+    goOn: () => goOn(cell),
     spawn: (child, childOptions) => spawn(page, cell, child, childOptions),
     children: [],
     watchers: new Set(),
@@ -135,6 +153,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     stash: [],
     line: new OfferLine(page.now),
     visits: 0,
+    turns: 0,
     handlers: NO_HANDLERS,
     at: null,
     busy: null,

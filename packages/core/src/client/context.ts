@@ -1,6 +1,7 @@
 import { abortable, sleep } from '../actor/ask/abort-signals.ts'
 import type { AskOptions } from '../actor/ask/ask.ts'
 import { failFor, interruptionOf, refuse } from '../actor/ask/ask-failure.ts'
+import { LateAnswers, lateReply } from '../actor/ask/late-answers.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { SubscribeOptions } from '../actor/cell/cell-host.ts'
 import { drains, type StopOptions } from '../actor/cell/life.ts'
@@ -21,21 +22,27 @@ import {
 } from '../errors.ts'
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
-import { RUNNING, STOPPING } from '../supervision/states.ts'
+import { STOPPING } from '../supervision/states.ts'
 import type { Cell, Life } from './cell.ts'
-import { attempt, fail, notify, putOwn, stop } from './life.ts'
+import { survivesErrors } from './finishing.ts'
+import { attempt, cleanUp, fail, goOnEnding, notify, putOwn, stop } from './life.ts'
 import { unstash } from './messages.ts'
-import type { QueuedMessage } from './queue.ts'
+import { type QueuedMessage, queuedMessage } from './queue.ts'
 import { goneRef, PageRef } from './ref.ts'
 
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
+
+/** Stands for the current message outside of handlers. */
+const NO_MESSAGE = /* @__PURE__ */ queuedMessage('', undefined)
 
 /** Begins an incarnation, and makes its context. */
 export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { page, ref, restarts } = cell
   const { path, uid } = ref
   const { clock, random } = page.runtime
-  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), tasks: 0 }
+  const log = page.log(path)
+  const late = new LateAnswers<QueuedMessage>(path, (error) => log.error(error.message))
+  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), tasks: 0, owed: new Set(), late }
   cell.life = life
   const isLive = (): boolean => cell.life === life
   const check = (action: string): void => {
@@ -59,7 +66,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   }
   const piped = (message: string, payload: unknown, request?: QueuedMessage): void => {
     if (!isLive()) page.report({ type: 'stale-result', path })
-    else if (cell.state < STOPPING) cell.put({ message, payload, own: true, origin: null, begin: isLive, request })
+    else cell.put({ ...queuedMessage(message, payload), own: true, begin: isLive, request })
   }
   /** Fails the actor, unless the incarnation has ended or its stop has caused the error. */
   const failWith = (error: Error, byWork: boolean): void => {
@@ -67,7 +74,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   }
   const workFailed = (error: Error, request: QueuedMessage | undefined): void => {
     failWith(error, true)
-    if (cell.state === RUNNING) request?.failReply?.(error)
+    if (!request) return
+    const isInterrupted = interruptionOf(error, null, life.abort.signal) === 'stopped'
+    if (!isInterrupted && !survivesErrors(cell)) return
+    request.earlyEnd = (origin) => (isInterrupted ? origin.abandoned('stopped') : failFor(origin, error))
+    request.endReply?.(request.earlyEnd)
   }
 
   const start = (key: unknown, isRepeated: boolean, ms: number, message: string, payload: unknown): Cancellable => {
@@ -98,17 +109,39 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     return { cancel }
   }
 
-  /** Takes the origin of the message at hand: its answer does not come from the handler's result. */
-  const takeOrigin = () => {
-    const { at } = cell
-    const origin = at?.origin ?? null
-    if (at !== null) at.origin = null
-    return origin
+  /** Whether a handler is pending, and the running code is not the start of one. */
+  const isAfterAwait = (): boolean => page.running !== cell && cell.pending.size > 0
+
+  /** Applies a call to the current message, or after an await to that of the handler that returns `result`. */
+  const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void): R => {
+    if (isAfterAwait()) return late.add(name, result, cell.turns, cell.pending.size, apply)
+    apply(cell.at ?? NO_MESSAGE)
+    return result
   }
 
   const refuseTo = (origin: Origin | null, error: unknown): void => {
+    origin?.markHandled?.()
     if (origin !== null) refuse(origin, error)
   }
+
+  const owe = (queued: QueuedMessage): Deferred<unknown> => {
+    const origin = takeOrigin(queued)
+    const endReply = (end: (origin: Origin) => void): void => {
+      if (!life.owed.delete(origin!)) return
+      end(origin!)
+      goOnEnding(cell)
+    }
+    if (origin) {
+      life.owed.add(origin)
+      queued.endReply = endReply
+      if (queued.earlyEnd && !cell.pending.has(queued)) endReply(queued.earlyEnd)
+    }
+    return {
+      resolve: (value) => endReply((owed) => owed.settle(value)),
+      reject: (error) => endReply((owed) => refuseTo(owed, error)),
+    }
+  }
+  let unstashes = 0
 
   const actions = {
     spawn: (actor: AnyActor, options?: object) => {
@@ -129,7 +162,6 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       else if (!target.path.startsWith(`${path}/`))
         throw new InvalidOptionError('ctx.stop', 'ref', 'this actor or one of its children', target)
     },
-    onStop: (cleanUp: () => unknown) => void life.cleanUps.push(cleanUp),
 
     watch: (target: AnyRef, message: string, ...payload: readonly unknown[]) => {
       const watched = asRef(target)
@@ -222,17 +254,25 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       cell.handlers = handlers as Cell['handlers']
     },
     stash: () => {
-      const { at } = cell
       const capacity = cell.actor.options?.stashCapacity ?? 1_000
-      if (at === null) throw new NoMessageError(path, 'stash')
+      if (cell.at === null && !(isAfterAwait() && cell.actor.options?.interleave))
+        throw new NoMessageError(path, 'stash')
       // Asks that are over do not count.
       if (cell.stash.length >= capacity) cell.stash = cell.stash.filter(({ origin }) => origin?.remainingMs() !== 0)
       if (cell.stash.length >= capacity) throw new StashFullError(path, capacity)
-      cell.stash.push({ ...at, origin: takeOrigin() })
-      cell.at = null
-      return Forwarded.instance
+      const before = unstashes
+      return answer('stash', new Forwarded(), (queued) => {
+        cell.stash.push({ ...queued, origin: takeHandled(queued) })
+        cell.hasForwarded = true
+        if (cell.at === queued) cell.at = null
+        // That call would have returned this message too.
+        if (unstashes !== before) unstash(cell)
+      })
     },
-    unstash: () => unstash(cell),
+    unstash: () => {
+      unstashes++
+      unstash(cell)
+    },
     task: (work: (signal: AbortSignal) => unknown) => {
       const request = currentRequest()
       life.tasks++
@@ -251,34 +291,18 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       )
     },
     reply: (): Deferred<unknown> => {
-      let origin = takeOrigin()
-      const take = () => {
-        const taken = origin
-        origin = null
-        life.ends.delete(reply)
-        return taken
-      }
-      const reply: Deferred<unknown> = {
-        resolve: (value) => take()?.settle(value),
-        reject: (error) => refuseTo(take(), error),
-      }
-      if (origin)
-        cell.at!.failReply = (error) => {
-          const taken = take()
-          if (taken) failFor(taken, error)
-        }
-      life.ends.set(reply, () => take()?.abandoned('stopped'))
-      return reply
+      const [reply, bind] = lateReply()
+      return answer('reply', reply, (queued) => bind(owe(queued)))
     },
-    replyError: (error: unknown) => {
-      refuseTo(takeOrigin(), error)
-      return Forwarded.instance
-    },
+    replyError: (error: unknown) =>
+      answer('replyError', new Forwarded(), (queued) => refuseTo(takeOrigin(queued), error)),
     forward: (target: AnyRef, message?: string, payload?: unknown) => {
-      const sent = message === undefined ? cell.at : { message, payload }
-      if (sent === null) throw new NoMessageError(path, 'forward')
-      asRef(target).deliver(sent.message, sent.payload, takeOrigin())
-      return Forwarded.instance
+      const receiver = asRef(target)
+      return answer('forward', new Forwarded(), (queued) => {
+        const sent = message === undefined ? queued : { message, payload }
+        if (sent === NO_MESSAGE) throw new NoMessageError(path, 'forward')
+        receiver.deliver(sent.message, sent.payload, takeHandled(queued))
+      })
     },
 
     register: ({ id }: Protocol<unknown>) => page.registry.register(id, ref),
@@ -307,12 +331,16 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       own ??= random.stream(restarts === 0 ? path : `${path}#${restarts}`)
       return own
     },
-    log: page.log(path),
+    log,
     signal: life.abort.signal,
     get remainingMs() {
-      return isLive() ? (cell.at?.origin?.remainingMs() ?? null) : null
+      // After an await any pending handler may be the caller.
+      const isAmbiguous = page.running !== cell && cell.pending.size > 1
+      return isLive() && !isAmbiguous ? (cell.at?.origin?.remainingMs() ?? null) : null
     },
     caller: null,
+    // A resource that was opened too late for the stop must be closed all the same.
+    onStop: (task: () => unknown) => void (isLive() ? life.cleanUps.push(task) : cleanUp(cell, task)),
     get children() {
       return isLive() ? cell.children.map((child) => child.ref) : []
     },
@@ -324,6 +352,19 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     })
   }
   return context as unknown as Context<AnyProtocol>
+}
+
+/** Takes over the answer to a message, so that it does not come from the handler's result. */
+function takeOrigin(queued: QueuedMessage): Origin | null {
+  const { origin } = queued
+  queued.origin = null
+  return origin
+}
+
+/** The same for a message that goes to a further handler. Its ask can no longer end as `not-sent`. */
+function takeHandled(queued: QueuedMessage): Origin | null {
+  queued.origin?.markHandled?.()
+  return takeOrigin(queued)
 }
 
 function asRef(ref: AnyRef): PageRef<never> {

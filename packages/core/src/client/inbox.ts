@@ -1,3 +1,4 @@
+import { abandonHandled } from '../actor/ask/ask-failure.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { decode } from '../codec/small-cbor.ts'
@@ -193,9 +194,16 @@ export function answering(
     isOver = true
     send(() => [FAILURE, id, reason, ...cause])
   }
+  let isHandled = false
   return {
     message,
     own: false,
+    get isHandled() {
+      return isHandled
+    },
+    markHandled() {
+      isHandled = true
+    },
     begin: () => page.now() < dueMs,
     settle(value) {
       try {
@@ -209,7 +217,8 @@ export function answering(
     fail: (error, reason) => fail(reason, causeOf(error)),
     abandoned: (reason, cause) => fail(`abandoned:${reason}`, cause && causeOf(cause)),
     undelivered(reason, cause) {
-      fail(`undelivered:${reason}`, cause && causeOf(cause))
+      if (isHandled) abandonHandled(this, reason, cause)
+      else fail(`undelivered:${reason}`, cause && causeOf(cause))
       return true
     },
     remainingMs: () => (isOver ? null : Math.max(0, dueMs - page.now())),

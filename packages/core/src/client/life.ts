@@ -3,11 +3,14 @@ import { toError, UnexpectedStopError } from '../errors.ts'
 import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import type { Cell, Ending, Life } from './cell.ts'
-import { next, refuse, takeBack } from './queue.ts'
+import { endingsOf, hasBegunRequests, mayFinish } from './finishing.ts'
+import { next, type QueuedMessage, queuedMessage, refuse, takeBack } from './queue.ts'
 import { type Causes, cohortOf, endsParent, judgeFailure } from './supervision.ts'
 
 /** An object without handlers. Its inherited members are no messages either. */
 export const NO_HANDLERS: Readonly<Record<string, unknown>> = {}
+
+const CHECK_REQUESTS_MS = 50
 
 // Failure
 
@@ -46,7 +49,7 @@ export function stop(cell: Cell, isDraining = false, byItself = false): void {
     }
     // No message needs the setup, which may never end.
     if (cell.life?.isSettingUp && cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0) === 0) begin()
-    else cell.put({ message: '', payload: undefined, own: true, last: true, origin: null, begin })
+    else putOwn(cell, '', undefined, begin, true)
   } else if (byItself && cell.options.restart === 'permanent') {
     // A permanent actor must not stop by itself. If it does so in its set-up, it waits before the next one.
     const minDelayMs = cell.handlers === NO_HANDLERS ? MIN_SETUP_BACKOFF_MS : 0
@@ -54,7 +57,7 @@ export function stop(cell: Cell, isDraining = false, byItself = false): void {
   } else {
     // Its children stop at once, too.
     if (cell.ending) cell.ending.isDraining = false
-    end(cell, STOPPING, { byItself })
+    end(cell, STOPPING, { byItself, isFinishing: cell.state === RUNNING && mayFinish(cell) })
   }
 }
 
@@ -75,15 +78,51 @@ export function end(cell: Cell, towards: number, how: Partial<Ending> = {}): voi
 /** Starts the time limit: the actors that have to end first have ended. */
 function release(cell: Cell): void {
   const { page, ending } = cell
-  const limitMs = cell.options.stopTimeoutMs ?? page.stopTimeoutMs
-  if (ending && !ending.limit) {
-    ending.dueMs = page.now() + limitMs
-    ending.limit = page.after(limitMs, () => {
-      const what = cell.life?.isSettingUp ? 'the setup' : cell.pending.size > 0 ? 'a handler' : 'children or cleanups'
-      kill(cell, `${what} did not finish within ${limitMs} ms`, true)
-    })
-  }
+  if (ending && !ending.limit) limit(cell, ending, page.now())
   goOnEnding(cell)
+}
+
+/** Kills the actor `stopTimeoutMs` after `fromMs`. */
+function limit(cell: Cell, ending: Ending, fromMs: number): void {
+  const { page } = cell
+  const limitMs = cell.options.stopTimeoutMs ?? page.stopTimeoutMs
+  ending.dueMs = fromMs + limitMs
+  ending.limit?.cancel()
+  ending.limit = page.after(ending.dueMs - page.now(), () => {
+    const what = cell.life?.isSettingUp ? 'the setup' : cell.pending.size > 0 ? 'a handler' : 'children or cleanups'
+    kill(cell, `${what} did not finish within ${limitMs} ms`, true)
+  })
+}
+
+/**
+ * Lets a stopping actor handle the messages that its open requests need. They get the rest of the stop timeout, and the later steps
+ * a timeout of their own.
+ *
+ * @returns false once no request is left, or their time is over
+ */
+function awaitsRequests(cell: Cell, ending: Ending): boolean {
+  const { page } = cell
+  let dueMs = ending.isFinishing && hasBegunRequests(cell) ? Infinity : 0
+  for (const stopping of dueMs > 0 ? endingsOf(cell) : []) {
+    const own = stopping.ending!
+    if (own.requestsDueMs === undefined) {
+      own.requestsDueMs = own.dueMs
+      limit(stopping, own, own.dueMs)
+    }
+    dueMs = Math.min(dueMs, own.requestsDueMs)
+  }
+  const leftMs = dueMs - page.now()
+  endFinishing(cell)
+  if (leftMs <= 0) return false
+  ending.isFinishing = true
+  ending.nextCheck = page.after(Math.min(leftMs, CHECK_REQUESTS_MS), () => goOnEnding(cell))
+  cell.goOn()
+  return true
+}
+
+function endFinishing({ ending }: Cell): void {
+  ending?.nextCheck?.cancel()
+  Object.assign(ending ?? {}, { isFinishing: false, nextCheck: undefined })
 }
 
 /** Takes the next step of the end, unless that has to wait. */
@@ -92,19 +131,24 @@ export function goOnEnding(cell: Cell): void {
 }
 
 function step(cell: Cell): void {
-  const { ending, life, page } = cell
+  const { ending, life } = cell
   if (cell.state === STOPPED) return
   if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0 || life?.isSettingUp) return
+  if (awaitsRequests(cell, ending)) return
   const youngest = cell.keepsChildren ? undefined : cell.children.at(-1)
   if (youngest) return void stop(youngest, ending.isDraining)
-  const cleanUp = life?.cleanUps.pop()
-  if (!cleanUp) return void over(cell, ending)
+  const task = life?.cleanUps.pop()
+  if (!task) return void over(cell, ending)
   cell.isCleaning = true
-  void attempt(cleanUp, (error) => page.log(cell.ref.path).error('a cleanup failed', error)).then(() => {
+  void cleanUp(cell, task).then(() => {
     if (cell.life !== life) return
     cell.isCleaning = false
     goOnEnding(cell)
   })
+}
+
+export function cleanUp({ page, ref }: Cell, task: () => unknown): Promise<void> {
+  return attempt(task, (error) => page.log(ref.path).error('a cleanup failed', error))
 }
 
 /** @param onFailure gets the error of the task, at once or later */
@@ -117,7 +161,7 @@ export async function attempt(task: () => unknown, onFailure: (error: Error) => 
 }
 
 /**
- * Ends an actor whose time limit is over. It abandons the handler, skips the clean-ups, and kills the children first.
+ * Ends an actor whose time limit is over. It kills the children, abandons the handler, and starts the cleanups without waiting for them.
  */
 function kill(cell: Cell, why: string, isOverdue = false): void {
   const { page, ref, state, ending } = cell
@@ -135,11 +179,16 @@ function kill(cell: Cell, why: string, isOverdue = false): void {
 function over(cell: Cell, ending: Ending): void {
   const { life, pending } = cell
   ending.limit?.cancel()
+  endFinishing(cell)
+  while (life?.cleanUps.length) void cleanUp(cell, life.cleanUps.pop()!)
   cell.life = null
   cell.isCleaning = false
   cell.handlers = NO_HANDLERS
   cell.busy = cell.at = null
   for (const queued of [...pending]) queued.origin?.abandoned('stopped')
+  for (const origin of life?.owed ?? []) origin.abandoned('stopped')
+  life?.owed.clear()
+  life?.late.abandon()
   pending.clear()
   life?.abort.abort()
   endResources(life)
@@ -155,22 +204,10 @@ function endResources(life: Life | null): void {
 }
 
 function gone(cell: Cell, { reason, failure, byItself }: Ending): void {
-  const { page, parent, options, ref } = cell
-  const { path, uid } = ref
+  const { page, parent, ref } = cell
+  const { uid } = ref
   cell.state = STOPPED
-  for (let queued = next(cell, true); queued; queued = next(cell, true)) {
-    const { message, payload, own, origin } = queued
-    if (own) continue
-    try {
-      if (options.onUndelivered !== undefined && origin === null) {
-        options.onUndelivered({ reason: 'stopped', target: path, message, payload })
-        continue
-      }
-    } catch (thrown) {
-      page.log(path).error('onUndelivered threw', thrown)
-    }
-    page.undelivered('stopped', path, queued)
-  }
+  for (let queued = next(cell, true); queued; queued = next(cell, true)) discard(cell, queued)
   // Frees the name and the registrations before watchers are told, so that a successor can take them.
   // The last child stops first, so it is found at once.
   parent?.children.splice(parent.children.lastIndexOf(cell), 1)
@@ -187,6 +224,19 @@ function gone(cell: Cell, { reason, failure, byItself }: Ending): void {
   goOnEnding(parent)
 }
 
+/** Turns a queued message into a dead letter, or gives a tell to `onUndelivered`. */
+export function discard({ page, options, ref: { path } }: Cell, queued: QueuedMessage): void {
+  const { message, payload, own, origin } = queued
+  if (own) return
+  try {
+    if (options.onUndelivered !== undefined && origin === null)
+      return void options.onUndelivered({ reason: 'stopped', target: path, message, payload })
+  } catch (thrown) {
+    page.log(path).error('onUndelivered threw', thrown)
+  }
+  page.undelivered('stopped', path, queued)
+}
+
 function tellFailure(parent: Cell, payload: object): void {
   const { life, options } = parent
   // The parent gets the notice only if it has a handler for it, in the same incarnation.
@@ -196,7 +246,7 @@ function tellFailure(parent: Cell, payload: object): void {
 
 /** Queues a message of the actor's own, such as a tick or a notice. */
 export function putOwn(cell: Cell, message: string, payload: unknown, begin: () => boolean, last = false): void {
-  if (cell.state < STOPPING) cell.put({ message, payload, own: true, last, origin: null, begin })
+  cell.put({ ...queuedMessage(message, payload), own: true, last, begin })
 }
 
 /** Queues the notice of another actor's end, after the promise jobs that may carry its last reply to a pipe. */

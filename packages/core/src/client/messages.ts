@@ -4,7 +4,8 @@ import { CHILD_FAILED } from '../actor/protocol.ts'
 import { MailboxFullError, toError } from '../errors.ts'
 import { RUNNING, STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
-import { fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
+import { isNeeded, survivesErrors } from './finishing.ts'
+import { discard, fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
 import { join, next, type Offer, offering, type QueuedMessage, sift, takeBack } from './queue.ts'
 import { cohortOf } from './supervision.ts'
 
@@ -27,7 +28,7 @@ export function put(cell: Cell, queued: QueuedMessage, hasWaited = false): boole
     page.undelivered(reason, cell.ref.path, queued)
     return true
   }
-  if (state >= STOPPING) return refused(state === STOPPING ? 'stopping' : 'stopped')
+  if (state >= STOPPING && !isNeeded(cell, queued)) return refused(state === STOPPING ? 'stopping' : 'stopped')
   // For their senders, offers of servers are queued already. So a watch notice or a drain follows them.
   if (queued.last && !hasWaited && [...cell.line.keys()].some((offer) => offer.isPromised)) {
     join(
@@ -37,6 +38,7 @@ export function put(cell: Cell, queued: QueuedMessage, hasWaited = false): boole
     )
     return true
   }
+  if (queued.origin?.isHandled) cell.hasForwarded = true
   const isInterleaved = cell.actor.options?.interleave?.has(queued.message)
   if (isInterleaved && !cell.busy) cell.isMixed = true
   if (isInterleaved && cell.busy && (!mailbox || beside.length < MAX_BESIDE)) beside.push(queued)
@@ -76,13 +78,15 @@ export function goOn(cell: Cell): void {
       const queued = isUp(cell) && next(cell, !cell.busy)
       if (!queued) return
       goOn(cell)
-      handle(cell, queued)
+      goOnEnding(cell)
+      if (cell.state === RUNNING || isNeeded(cell, queued)) handle(cell, queued)
+      else discard(cell, queued)
     })
   }
 }
 
-function isUp({ state, life }: Cell): boolean {
-  return state === RUNNING && !life!.isSettingUp
+function isUp({ state, life, ending }: Cell): boolean {
+  return (state === RUNNING && !life!.isSettingUp) || ending?.nextCheck !== undefined
 }
 
 /** Puts the stashed messages before all others. */
@@ -98,6 +102,8 @@ function handle(cell: Cell, queued: QueuedMessage): void {
   cell.at = queued
   let result: unknown
   let failure: Error | undefined
+  queued.turn = ++cell.turns
+  queued.asked = queued.origin
   cell.pending.add(queued)
   page.running = cell
   try {
@@ -142,6 +148,12 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
   // The incarnation of the handler is over.
   if (!cell.pending.delete(queued)) return void cell.page.report({ type: 'stale-result', path: cell.ref.path })
   if (cell.busy === queued) cell.busy = cell.at = null
+  const { late } = cell.life!
+  try {
+    if (!error) late.returned(queued, value)
+  } catch (thrown) {
+    error = toError(thrown)
+  }
   const { origin } = queued
   queued.origin = null
   if (!error) origin?.settle(value)
@@ -151,9 +163,12 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
       if (origin) failFor(origin, error)
       // A stashed message comes again.
       failed(cell, error, { byWork: true, byRequest: !queued.own && !cell.stash.length, message: queued.message })
-      if (cell.state === RUNNING) (queued.request ?? queued).failReply?.(error)
+      const failure = error
+      if (survivesErrors(cell)) (queued.request ?? queued).endReply?.((owed) => failFor(owed, failure))
     } else origin?.abandoned(interruption, error)
   }
+  const [oldest] = cell.pending
+  late.sweep(oldest?.turn ?? Infinity)
   goOnEnding(cell)
   goOn(cell)
 }

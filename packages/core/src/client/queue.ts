@@ -8,8 +8,14 @@ export interface QueuedMessage extends MessageBacking {
   readonly payload: unknown
   /** Gets the answer. Null for a tell, and once the handler has passed the origin on. */
   origin: Origin | null
-  /** Fails the reply that its handler has deferred, unless that was given. */
-  failReply?(error: Error): void
+  /** The origin with which its handler has started. */
+  asked?: Origin | null
+  /** Orders the handlers of an actor by their start; 0 before that. */
+  turn: number
+  /** Ends the reply that its handler has deferred, unless that was given. */
+  endReply?(end: (origin: Origin) => void): void
+  /** Ends a reply that its handler has yet to return, because the work for it has failed. */
+  earlyEnd?(origin: Origin): void
   /** For the result of a pipe: the message whose handler has started that pipe. */
   readonly request?: QueuedMessage | undefined
   /** Called before the handler of an own message. @returns false if it was cancelled */
@@ -19,7 +25,7 @@ export interface QueuedMessage extends MessageBacking {
 }
 
 export function queuedMessage(message: string, payload: unknown, origin: Origin | null = null): QueuedMessage {
-  return { message, payload, own: false, origin }
+  return { message, payload, own: false, origin, turn: 0 }
 }
 
 /**

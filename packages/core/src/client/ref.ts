@@ -7,7 +7,7 @@ import {
   type AskOutcome,
   checkWaitOptions,
 } from '../actor/ask/ask.ts'
-import { endedWithAsker } from '../actor/ask/ask-failure.ts'
+import { abandonHandled, endedWithAsker } from '../actor/ask/ask-failure.ts'
 import { OfferError, type OfferOptions } from '../actor/ask/offer.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import { asFailure, asRefusal } from '../actor/ask/pending-ask.ts'
@@ -21,6 +21,7 @@ import { type Offer, offering, type QueuedMessage, queuedMessage } from './queue
 
 /** Behind a message that somebody has asked. */
 interface Asked extends Origin {
+  isHandled?: boolean
   /** Ends the asks that its handler has made for it. */
   readonly within?: Set<() => void>
 }
@@ -150,7 +151,7 @@ export function ask(
   let isSent = false
   let isOver = false
   let isAskers = false
-  const outer = (asker?.at?.origin as Asked | null | undefined)?.within
+  const outer = (asker?.at?.asked as Asked | null | undefined)?.within
   /** When it was given up without an answer. */
   let givenUpMs: number | null = null
   let stopWaiting = (): void => {}
@@ -209,8 +210,12 @@ export function ask(
         if (!cause || isAwaited()) reject('unknown', reason, cause && asRefusal(cause))
       },
       undelivered(reason, cause) {
-        reject('not-sent', reason, cause && asRefusal(cause))
+        if (origin.isHandled) abandonHandled(origin, reason, cause)
+        else reject('not-sent', reason, cause && asRefusal(cause))
         return true
+      },
+      markHandled() {
+        origin.isHandled = true
       },
       remainingMs: () =>
         isOver ? (givenUpMs === null ? null : 0) : Math.max(0, Math.min(timeoutMs, dueMs - page.now())),
@@ -315,5 +320,5 @@ function limited(
 
 /** Time left for the message at hand, or until the end of an actor that is stopping, in ms. */
 function timeLeft({ at, ending }: Cell, nowMs: number): number {
-  return Math.min(at?.origin?.remainingMs() ?? Infinity, ending === null ? Infinity : Math.max(0, ending.dueMs - nowMs))
+  return Math.min(at?.asked?.remainingMs() ?? Infinity, ending === null ? Infinity : Math.max(0, ending.dueMs - nowMs))
 }

@@ -327,7 +327,7 @@ export function serverOf(
         const answer = (envelope: Outgoing['envelope'], payload: Uint8Array = NOTHING): unknown =>
           link === over && push({ to: 0, payload, envelope })
         const origin = kind === ASK ? answering(page, message, fourth, fifth, encode, answer) : null
-        incoming.deliver(kind, id, { message, payload, own: false, origin }, bytes)
+        incoming.deliver(kind, id, { message, payload, own: false, origin, turn: 0 }, bytes)
         break
       }
       case REPLY:

@@ -53,12 +53,13 @@ export { FrameTooLargeError, StaleContextError } from '../errors.ts'
 
 // For strategies
 
-export { hosted, urgent, withReads } from '../actor/actor.ts'
+export { builtIn, hosted, urgent, withReads } from '../actor/actor.ts'
 export { hasRunHandler, hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
 export { throughQueue } from '../actor/ask/overload.ts'
 export { reportingHeldUp } from '../actor/ask/pending-ask.ts'
 export { isDeclined } from '../actor/ask/replied.ts'
-export { askTimeoutOf, relay } from '../actor/cell/incarnation.ts'
+export { relay } from '../actor/cell/answering.ts'
+export { askTimeoutOf } from '../actor/cell/incarnation.ts'
 export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
 export { waitingFor } from '../actor/cell/resources.ts'
 export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'

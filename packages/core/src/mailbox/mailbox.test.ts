@@ -179,7 +179,7 @@ test('a message forwarded to a full mailbox is a dead letter', async (t) => {
       ['mailbox-full', 'asked'],
     ],
   )
-  t.like(asked.error, { outcome: 'not-sent', reason: 'mailbox-full' })
+  t.like(asked.error, { outcome: 'unknown', reason: 'mailbox-full' })
 })
 
 test('a listener may send to the same actor when it hears of a dropped message', async (t) => {

@@ -348,7 +348,7 @@ test('a member killed at its stop timeout starts again with the others', async (
   t.deepEqual(home.take(), ['c gone'])
   await home.runtime.advance(1)
 
-  t.deepEqual(home.take(), ['a gone', 'a starts', 'b starts', 'c starts'])
+  t.deepEqual(home.take(), ['b gone', 'a gone', 'a starts', 'b starts', 'c starts'])
   t.is(await home.member('b').ask('add', 1), 1)
 })
 

@@ -722,14 +722,9 @@ test('each call of an old continuation on its context is reported as stale-conte
   t.is(await ref.ask('add', 0), 1)
 })
 
-test('the handler, the children and the clean-ups share one stop timeout, and onStop runs at most once (law 9)', async (t) => {
+test('the handler, the children and the clean-ups share one stop timeout, and onStop runs once (law 9)', async (t) => {
   const parts = { handler: 40, child: 40, cleanUp: 40 }
-  for (const [stopTimeoutMs, cleanUps] of [
-    [130, 1],
-    [100, 1],
-    [70, 0],
-    [30, 0],
-  ] as const) {
+  for (const stopTimeoutMs of [130, 100, 70, 30]) {
     const { runtime, system, events } = await world()
     let begun = 0
     let aborted = -1
@@ -758,7 +753,7 @@ test('the handler, the children and the clean-ups share one stop timeout, and on
 
     t.is(await stopped, Math.min(120, stopTimeoutMs))
     t.is(aborted, 0)
-    t.is(begun, cleanUps, `${stopTimeoutMs} ms`)
+    t.is(begun, 1, `${stopTimeoutMs} ms`)
     t.like(events[0], { type: 'dead-letter', reason: 'stopping' })
     t.is(events.filter((event) => event.type === 'actor-killed').length > 0, stopTimeoutMs < 120)
   }

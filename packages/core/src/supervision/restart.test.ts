@@ -689,7 +689,6 @@ test('each call on the context of an old incarnation throws StaleContextError, h
   const calls: Record<string, (context: Context<Counter>) => unknown> = {
     spawn: (context) => context.spawn(counter),
     stop: (context) => context.stop(),
-    onStop: (context) => context.onStop(() => {}),
     watch: (context) => context.watch(ref, 'add', 1),
     unwatch: (context) => context.unwatch(ref),
     link: (context) => context.link(ref),

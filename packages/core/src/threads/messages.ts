@@ -66,7 +66,14 @@ export type Outcome =
   | readonly ['reply', id: number, value: Value]
   | readonly ['failed', id: number, reason: 'handler' | 'refused', error: ErrorFields]
   | readonly ['abandoned', id: number, reason: AbandonReason, cause: ErrorFields | null]
-  | readonly ['undelivered', id: number, reason: DeadLetterReason, cause: ErrorFields | null, hasRunNoHandler?: boolean]
+  | readonly [
+      'undelivered',
+      id: number,
+      reason: DeadLetterReason,
+      cause: ErrorFields | null,
+      hasRunNoHandler?: boolean,
+      isHandled?: boolean,
+    ]
 
 /** An error without its stack, as it would reach another node. */
 export interface ErrorFields {
@@ -109,6 +116,10 @@ export abstract class PortOrigin implements Origin {
   /** @throws if the outcome cannot be cloned */
   protected abstract end(outcome: Outcome, moved?: Moved): void
 
+  get isHandled(): boolean {
+    return this.#isHandled
+  }
+
   markHandled(): void {
     this.#isHandled = true
   }
@@ -135,7 +146,14 @@ export abstract class PortOrigin implements Origin {
 
   /** The system outside the thread reports the dead letter. */
   undelivered(reason: DeadLetterReason, cause?: Error): boolean {
-    this.end(['undelivered', this.id, reason, cause ? errorFields(cause) : null, this.#hasRunNoHandler])
+    this.end([
+      'undelivered',
+      this.id,
+      reason,
+      cause ? errorFields(cause) : null,
+      this.#hasRunNoHandler,
+      this.#isHandled,
+    ])
     return false
   }
 }
@@ -170,7 +188,8 @@ export function conclude(
       return void origin.abandoned(reason, cause === null ? undefined : errorOf(cause))
     }
     case 'undelivered': {
-      const [, , reason, cause, hasRunNoHandler] = outcome
+      const [, , reason, cause, hasRunNoHandler, isHandled] = outcome
+      if (isHandled === true) origin.markHandled?.()
       if (hasRunNoHandler === true) origin.markHandlerMissing?.()
       origin.undelivered(reason, cause === null ? undefined : errorOf(cause))
     }

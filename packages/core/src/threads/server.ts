@@ -1,3 +1,4 @@
+import { AbortTasks } from '../actor/ask/abort-signals.ts'
 import { OwnMessage } from '../actor/ask/origin.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { kill } from '../actor/cell/lifecycle.ts'
@@ -58,8 +59,9 @@ export class Server implements Receiver<ToThread> {
       }
       case 'cancel': {
         const request = this.#open.get(message[1])
-        if (request !== undefined) ref.deliver(PROBE, undefined, new Probe(() => request.drop()))
-        return
+        if (request === undefined) return
+        request.abort()
+        return void ref.deliver(PROBE, undefined, new Probe(() => request.drop()))
       }
       case 'stop':
         return void system.stop(ref, { drain: message[1] })
@@ -74,7 +76,7 @@ export class Server implements Receiver<ToThread> {
     this.post(['unreadable', ++this.#received, errorFields(error)])
   }
 
-  /** Ends a simulated thread, without the actor's cleanups. */
+  /** Ends a simulated thread. */
   kill(): void {
     if (this.#running === null) return
     const { system, ref } = this.#running
@@ -164,11 +166,26 @@ class Request extends PortOrigin {
   readonly #dueMs: number | null
   #startedMs: number | null = null
   #hasEnded = false
+  #onAborted: AbortTasks | null = null
 
   constructor(server: Server, id: number, name: string, dueMs: number | null) {
     super(id, name)
     this.#server = server
     this.#dueMs = dueMs
+  }
+
+  get isAbortable(): boolean {
+    return this.#dueMs !== null
+  }
+
+  whenAborted(task: () => void): () => void {
+    this.#onAborted ??= new AbortTasks()
+    return this.#onAborted.add(task)
+  }
+
+  /** The caller waits no longer. */
+  abort(): void {
+    this.#onAborted?.run()
   }
 
   begin(): boolean {

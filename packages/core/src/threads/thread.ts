@@ -1,9 +1,11 @@
-import { PendingAsk } from '../actor/ask/pending-ask.ts'
+import { askIn } from '../actor/ask/origin.ts'
 import type { Cell } from '../actor/cell/cell.ts'
+import { reserveTimeForRequests } from '../actor/cell/lifecycle.ts'
 import { resumeTrace } from '../actor/cell/tracing.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { HandlerOverdueError, toError } from '../errors.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
+import { STOPPING } from '../supervision/states.ts'
 import type { LocalSystem } from '../system/local-system.ts'
 import { ThreadExitedError } from './errors.ts'
 import type { Link, LinkListener, StartLink } from './link.ts'
@@ -189,8 +191,7 @@ export class Thread implements LinkListener {
     if (isTell) this.#heldTells++
     this.#held.set(id, held)
     this.#active.add(held)
-    const ask = origin?.inner ?? origin
-    if (ask instanceof PendingAsk) ask.whenAborted(() => this.#cancel(held))
+    if (origin !== null) askIn(origin).whenAborted?.(() => this.#cancel(held))
     this.#checkLater(sentMs)
     this.#watchdog.start()
   }
@@ -211,6 +212,13 @@ export class Thread implements LinkListener {
   stop(drains: boolean): void {
     if (!drains) this.#proxy.giveBack(this.#takeBack(() => true))
     this.#post(['stop', drains])
+    for (const held of this.#held.values()) if (!this.#active.has(held)) this.#deferred(held)
+  }
+
+  /** The handler of a request has ended without an answer. A stop inside the thread waits for that answer. */
+  #deferred(held: Held): void {
+    this.#active.delete(held)
+    if (this.#cell.state === STOPPING && isAwaited(held)) reserveTimeForRequests(this.#cell)
   }
 
   /** Terminates the thread. The messages that it has not started return to their queues. */
@@ -291,8 +299,9 @@ export class Thread implements LinkListener {
         return
       }
       case 'undelivered': {
-        const [, id, reason, cause, hasRunNoHandler] = message
+        const [, id, reason, cause, hasRunNoHandler, isHandled] = message
         const task = this.#release(id)
+        if (isHandled === true) task?.origin?.markHandled?.()
         if (hasRunNoHandler === true) task?.origin?.markHandlerMissing?.()
         if (task !== null) reject(cell, task, reason, cause === null ? undefined : errorOf(cause))
         return
@@ -300,7 +309,7 @@ export class Thread implements LinkListener {
       case 'done':
         return void this.#release(message[1])
       case 'deferred':
-        return void this.#active.delete(this.#held.get(message[1])!)
+        return void this.#deferred(this.#held.get(message[1])!)
       case 'unreadable':
         return void this.#notRead(message[1], errorOf(message[2]))
       case 'ready':

@@ -1,4 +1,5 @@
 import { actor, alwaysRestart, createSystem, type Deferred, oneForOne, protocol, type Ref } from '@troupe/core'
+import { builtIn } from '@troupe/core/hooks/internal'
 import { manualRuntime } from '@troupe/core/testing'
 import { patient } from '@troupe/core/testing/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -421,7 +422,8 @@ test('a balancer that stops still relays the answers in flight, those of removed
         return reply
       },
     }))
-    const target = system.spawn(desk)
+    // It stands for a node, whose refusal says that no handler has run.
+    const target = system.spawn(builtIn(desk))
     const ref = front({ targets: [target] })
     const answers = ['1', '2'].map((job) => ref.ask('work', job).catch((error) => error.cause.causeCode))
     await runtime.settle()
@@ -676,7 +678,7 @@ async function stage() {
         return reply
       },
     }))
-    const ref = system.spawn(definition, { name, supervise: oneForOne({ decide: () => 'resume' }) })
+    const ref = system.spawn(definition, { name, stopTimeoutMs: 1, supervise: oneForOne({ decide: () => 'resume' }) })
     return Object.assign(state, { definition, ref })
   }
   const front = (options: Partial<BalancerOptions<Desk>>): Front =>

@@ -230,7 +230,8 @@ test('requests that a stopped node has not begun go to another one', async (t) =
   for (const job of b.jobs()) b.finish(job)
   t.deepEqual(await within(runtime, Promise.all(answers.slice(1))), ['b: queued', 'b: queued too'])
 
-  await t.throwsAsync(within(runtime, answers[0]!), { message: /stopped before it answered/ })
+  a.finish('begun')
+  t.is(await within(runtime, answers[0]!), 'a: begun')
   await within(runtime, stopped)
 })
 
@@ -402,7 +403,7 @@ function worker(system: ActorSystem, name: string) {
   return {
     definition,
     notes,
-    spawn: (): Ref<Work> => system.spawn(definition, { name }),
+    spawn: (): Ref<Work> => system.spawn(definition, { name, stopTimeoutMs: 10 }),
     jobs: () => [...running.keys()],
     finish: (job: string) => {
       running.get(job)!.resolve(`${name}: ${job}`)

@@ -150,12 +150,13 @@ test('a node whose service forwards to a stopped actor is avoided, and returns w
   const answers = async () => {
     const asked = []
     for (let i = 0; i < 10; i++) {
-      asked.push(front.ask('get'))
+      asked.push(front.ask('get').catch((error) => error.outcome))
       await runtime.advance(1_000)
     }
     return [...new Set(await Promise.all(asked))].sort()
   }
   void system.stop(backends[0])
+  t.deepEqual(await answers(), ['fine', 'unknown'])
   t.deepEqual(await answers(), ['fine'])
   backends[0] = backend('repaired')
   await runtime.advance(120_000)

@@ -95,7 +95,7 @@ test('a balancer passes on an ask to a pool of threads only if no handler has ru
   const pools = [system.spawn(threads), system.spawn(threads)]
   await runtime.advance(1_000)
   t.deepEqual(await askAll(front([...pools, targets[2]]), 'quote', 6), [2])
-  t.deepEqual([await askAll(front(pools), 'buy', 2), runs], [['not-sent unhandled'], 2])
+  t.deepEqual([await askAll(front(pools), 'buy', 2), runs], [['unknown unhandled'], 2])
 })
 
 test('an ask that a key ties to its target is not passed on, even if it is idempotent', async (t) => {

@@ -65,7 +65,10 @@ async function passesOnlyUnhandled(t, host, layout, quotes) {
   t.deepEqual(await outcomes('quote'), quotes)
   for (const name of ['forward', 'forwardFar', 'relay']) {
     effects.count = 0
-    t.deepEqual([await outcomes(name), effects.count], [['not-sent unhandled'], 6], name)
+    const ends = await outcomes(name)
+    t.is(effects.count, 6, name)
+    // The previous release reports not-sent, and knows no other reason of an unknown outcome.
+    if (!('front' in layout || 'back' in layout)) t.deepEqual(ends, ['unknown unhandled'], name)
   }
 }
 

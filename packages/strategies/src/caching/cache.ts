@@ -8,7 +8,7 @@ import {
   InvalidOptionError,
   type Protocol,
 } from '@troupe/core'
-import { withReads } from '@troupe/core/hooks/internal'
+import { builtIn, withReads } from '@troupe/core/hooks/internal'
 import { is } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
@@ -49,7 +49,7 @@ export function cache(
       stashCapacity: Number.MAX_SAFE_INTEGER,
     },
   )
-  return withReads(definition, CACHE_READS)
+  return withReads(builtIn(definition), CACHE_READS)
 }
 
 /** The protocol of a cache, and the messages from readers, from other owners and from itself. */

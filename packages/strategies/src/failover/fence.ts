@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Protocol, relayed, type Supervision, TroupeError } from '@troupe/core'
-import { relay } from '@troupe/core/hooks/internal'
+import { builtIn, relay } from '@troupe/core/hooks/internal'
 import { checkOptions, is } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import type { AnyProtocol } from '../relay.ts'
@@ -55,7 +55,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
     supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Fenced<Ended>> = { id: resource.id }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const fence = new Fence(options.highest)
@@ -79,6 +79,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
     },
     { supervise: alwaysResume },
   )
+  return builtIn(definition)
 }
 
 export interface FencedOptions {

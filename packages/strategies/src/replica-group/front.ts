@@ -1,5 +1,5 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { builtIn, explainTimeout, withReads } from '@troupe/core/hooks/internal'
 import { type Handler, toError, warnLimited } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
@@ -98,7 +98,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
     { stashCapacity: 100_000 },
   )
   const queries = [...facade.kinds].filter(([, kind]) => kind !== 'write').map(([message]) => message)
-  return withReads(definition, queries)
+  return withReads(builtIn(definition), queries)
 }
 
 /** The told writes in flight. It logs their failures, which no caller learns of. */

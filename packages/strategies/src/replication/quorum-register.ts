@@ -1,4 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol, type Ref } from '@troupe/core'
+import { builtIn } from '@troupe/core/hooks/internal'
 import { checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import { answerLater } from '../relay.ts'
 import type { Guarantee } from './guarantee.ts'
@@ -217,7 +218,7 @@ export interface RegisterReplicaOptions {
 /** Creates a replica with one copy of all registers. It keeps an entry for each key ever written, even deleted ones. */
 export function registerReplica(options: RegisterReplicaOptions = {}): Actor<RegisterReplica> {
   checkOptions('registerReplica', options, { id: is.string, storage: is.object })
-  return actor(
+  const definition = actor(
     RegisterReplica,
     (ctx) => {
       const replica = options.id ?? `${ctx.self.address}${ctx.self.path}`
@@ -237,6 +238,7 @@ export function registerReplica(options: RegisterReplicaOptions = {}): Actor<Reg
     },
     { supervise: options.storage === undefined ? alwaysResume : unlessEntriesAreWrong },
   )
+  return builtIn(definition)
 }
 
 /** Rejects malformed stamps. An entry with a stamp like NaN could never be replaced. */
@@ -287,7 +289,7 @@ export function quorumRegister(options: QuorumRegisterActorOptions): Actor<Regis
     },
   )
   let starts = 0
-  return actor(
+  const definition = actor(
     Register,
     (ctx) => {
       // After a restart the used counters are unknown, so the name must be new.
@@ -302,6 +304,7 @@ export function quorumRegister(options: QuorumRegisterActorOptions): Actor<Regis
     },
     { supervise: alwaysResume },
   )
+  return builtIn(definition)
 }
 
 export type QuorumRegisterActorOptions = Omit<QuorumRegisterOptions, 'writer'> & { readonly writer?: string }

@@ -10,6 +10,7 @@ import {
   type Ref,
   ReplyError,
 } from '@troupe/core'
+import { builtIn } from '@troupe/core/hooks/internal'
 import { checkKey } from '../check-key.ts'
 import { answerLater } from '../relay.ts'
 import { refsOf } from './sharded.ts'
@@ -66,7 +67,7 @@ export function columnTable(
     const parts = [...strategy.project(columns).keys()].map((group) => refs.get(group)!.ask('get', key, options()))
     return join(await Promise.all(parts), columns)
   }
-  return actor(
+  const definition = actor(
     ColumnTable,
     (ctx) => ({
       put: (row) => answerLater(ctx, put(row, deadline(ctx))),
@@ -79,6 +80,7 @@ export function columnTable(
     }),
     { supervise: alwaysResume },
   )
+  return builtIn(definition)
 }
 
 /**

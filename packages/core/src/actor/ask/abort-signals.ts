@@ -95,3 +95,19 @@ class Signalled {
     return this.#signalOf()
   }
 }
+
+/** The work that ends if one ask is aborted. Each handler that the ask passes may add some. */
+export class AbortTasks {
+  readonly #tasks = new Set<() => void>()
+
+  /** @returns removes the task */
+  add(task: () => void): () => void {
+    this.#tasks.add(task)
+    return () => void this.#tasks.delete(task)
+  }
+
+  run(): void {
+    for (const task of this.#tasks) task()
+    this.#tasks.clear()
+  }
+}

@@ -1,6 +1,6 @@
 import { isInstance, isOverloaded, ReplyError, read, TroupeError, toError } from '../../errors.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
-import { AskError } from './ask.ts'
+import { AskError, UNDELIVERED } from './ask.ts'
 import type { AbandonReason, Origin } from './origin.ts'
 
 /** Marks failures that are passed on. Holds what askers get as the cause if nobody has answered. The same in all copies. */
@@ -103,6 +103,12 @@ export function handOn(origin: Origin, error: AskError, why?: Error): void {
   // The actor in between has been asked: with the time over, nobody knows what came of it.
   else if (outcome === 'not-sent' && !OF_ASKERS.has(reason)) origin.undelivered(reason as DeadLetterReason, cause)
   else origin.abandoned(reason === 'timeout' || !OF_ASKERS.has(reason) ? (reason as AbandonReason) : 'stopped', cause)
+}
+
+/** Ends an ask that has reached no further handler after one of the user has passed it on. */
+export function abandonHandled(origin: Origin, reason: DeadLetterReason, cause?: Error | null): void {
+  if (isOverloaded(cause)) origin.abandoned('timeout', cause!)
+  else origin.abandoned(reason, cause ?? new Error(`a handler has passed it on, and then: ${UNDELIVERED[reason]}`))
 }
 
 /** The cause for the caller of a handler that `error` has interrupted. An overload stays recognizable through any chain of asks. */

@@ -118,6 +118,7 @@ export const UNDELIVERED: Readonly<Record<DeadLetterReason, string>> = {
 
 /** Why no answer comes, in words. */
 export const ABANDONED: Readonly<Record<AbandonReason, string>> = {
+  ...UNDELIVERED,
   stopped: 'the actor stopped before it answered',
   'link-lost': 'the connection closed before the answer arrived',
   'node-down': 'the remote node went down before the answer arrived',

@@ -1,6 +1,6 @@
 import type { Dispatcher } from '../../runtime/dispatcher.ts'
 import type { Deadline, TimerQueue } from '../../runtime/timer-queue.ts'
-import type { Head, Origin } from './origin.ts'
+import { askIn, type Head, type Origin } from './origin.ts'
 import { type Asked, PendingAsk } from './pending-ask.ts'
 
 /** The turn of an actor without one: nothing is being handled that an ask could be made for. */
@@ -103,10 +103,10 @@ export class NestedAsk extends PendingAsk {
   }
 
   private endWithAsker(head: Origin): void {
-    const asked = head.inner ?? head
+    const asked = askIn(head)
     const { roundTripMs = 0 } = asked
     if (roundTripMs > 0) this.roundTripMs = roundTripMs
-    if (asked instanceof PendingAsk) this.endWith(asked, () => abortAsksOf(this.asker, this.turn))
+    this.endWith(asked)
   }
 
   protected override get askerPath(): string {
@@ -137,15 +137,6 @@ export function turnOf(asker: Asker, dispatcher: Dispatcher): number {
   const pending = asker.pendingTurn
   if (pending !== NO_TURN) return pending
   return dispatcher.head === undefined ? OUT_OF_TURN : dispatcher.turn
-}
-
-/** Aborts the asks of one turn, because the ask that waits for that turn was aborted. */
-function abortAsksOf(asker: Asker, turn: number): void {
-  for (let ask = asker.newestAsk; ask !== null;) {
-    const { older } = ask
-    if (ask.turn === turn) ask.abortWithAsker()
-    ask = older
-  }
 }
 
 /** An incarnation has ended: nobody is there any more to get the answers. */

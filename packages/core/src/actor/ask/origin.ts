@@ -37,7 +37,15 @@ export interface Origin {
   waitLimit?: Cancellable | null
   /** For a placeholder: the `InFlightLimit.nextArrival` of the message that it stands for. */
   readonly arrival?: number | undefined
-  /** A handler has stashed or forwarded the ask, and may have had effects. So a later refusal ends it as `unknown`. */
+  /** Whether an actor has made the ask to learn of the end of somebody's tell. */
+  readonly isForTell?: boolean
+  /** See `markHandled`. */
+  readonly isHandled?: boolean
+  /** Whether the caller may abort the ask. */
+  readonly isAbortable?: boolean
+  /** Calls `task` if the caller aborts the ask. @returns removes the task */
+  whenAborted?(task: () => void): () => void
+  /** A handler of the user has run for the ask, and may have had effects. So it can no longer end as `not-sent`. */
   markHandled?(): void
   /** Precedes `undelivered`: an actor lacks the handler. Unless the ask was marked as handled, it has had no effect. */
   markHandlerMissing?(): void
@@ -58,10 +66,10 @@ export interface Origin {
 }
 
 /**
- * Why no answer comes: the actor ended first, the connection did, the node did, the time is over, or the answer has no
- * encoding.
+ * Why no answer comes: the actor ended first, the connection did, the node did, the time is over, the answer has no
+ * encoding, or the message was lost after a handler had passed it on.
  */
-export type AbandonReason = 'stopped' | 'link-lost' | 'node-down' | 'timeout' | 'not-serializable'
+export type AbandonReason = DeadLetterReason | 'timeout'
 
 /** How a message is queued beside its payload: by its name, or by what stands behind it, which has the name. */
 export type Head = string | Origin

@@ -1,9 +1,9 @@
-import { ActorFailedError, isInstance, isOverloaded, ReplyError, textsOf } from '../../errors.ts'
+import { ActorFailedError, isInstance, ReplyError, textsOf } from '../../errors.ts'
 import type { EarlierQueue } from '../../runtime/admission.ts'
 import { currentScope, type Scope } from '../../runtime/scope.ts'
 import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer-queue.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
-import { onAbort } from './abort-signals.ts'
+import { AbortTasks, onAbort } from './abort-signals.ts'
 import { Answer, failing, type UnawaitedAsks } from './answer.ts'
 import {
   ABANDONED,
@@ -14,7 +14,7 @@ import {
   IN_PLACE_OF,
   UNDELIVERED,
 } from './ask.ts'
-import { endedWithAsker, markHandlerRan, markNoHandlerRan } from './ask-failure.ts'
+import { abandonHandled, endedWithAsker, markHandlerRan, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
 import { type AbandonReason, askIn, type Origin } from './origin.ts'
 
@@ -83,8 +83,10 @@ class More {
   /** Stops listening to the caller's signal. */
   unlisten: (() => void) | null = null
   onEnd: (() => void) | null = null
-  /** Ends the asks that its handler has made for it. */
-  onAborted: (() => void) | null = null
+  /** Stops following the ask for which this one is made. */
+  unfollow: (() => void) | null = null
+  /** End the asks that its handlers have made for it. */
+  onAborted: AbortTasks | null = null
   endedMs = 0
   /** The cause of a time-out, where the carrier of the ask knows it. */
   whyLate: (() => string | null) | null = null
@@ -232,6 +234,10 @@ export class PendingAsk implements Origin, LazyTimeout {
     return (this.#state & (OF_TELL | ENDED_EARLY)) === 0
   }
 
+  get isHandled(): boolean {
+    return (this.#state & HANDLED) !== 0
+  }
+
   markHandled(): void {
     this.#state |= HANDLED
   }
@@ -268,28 +274,25 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.timeoutMs = leftMs
   }
 
-  /** Ends with `head`, which its asker is handling, if a signal ends that. @param end ends all asks made for `head` */
-  protected endWith(head: PendingAsk, end: () => void): void {
-    if (!head.isAbortable) return
+  /** Ends with `head`, which its asker is handling, if a signal ends that. */
+  protected endWith(head: Origin): void {
+    if (head.isAbortable !== true) return
     this.#state |= ABORTABLE
-    head.rare.onAborted ??= end
+    this.rare.unfollow = head.whenAborted!(() => this.abortWithAsker())
   }
 
   get isAbortable(): boolean {
     return (this.#state & ABORTABLE) !== 0
   }
 
-  /** Calls `task` if the ask is aborted, after the tasks that were added before. */
-  whenAborted(task: () => void): void {
-    const { onAborted } = this.rare
-    this.rare.onAborted = () => {
-      onAborted?.()
-      task()
-    }
+  whenAborted(task: () => void): () => void {
+    const { rare } = this
+    rare.onAborted ??= new AbortTasks()
+    return rare.onAborted.add(task)
   }
 
   /** The ask that waits for the asker was aborted. That is no failure of the asker. */
-  abortWithAsker(): void {
+  protected abortWithAsker(): void {
     this.#state |= ABORTED_WITH_ASKER
     this.giveUp('aborted', 'aborted by an upstream caller')
   }
@@ -373,7 +376,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   }
 
   undelivered(reason: DeadLetterReason, cause?: Error): boolean {
-    if ((this.#state & HANDLED) !== 0 && isOverloaded(cause)) this.abandoned('timeout', cause)
+    if (this.isHandled) abandonHandled(this, reason, cause)
     else this.unanswered('not-sent', reason, UNDELIVERED[reason], cause)
     return true
   }
@@ -415,7 +418,7 @@ export class PendingAsk implements Origin, LazyTimeout {
       endedEarly++
     }
     this.reject(this.sent ? 'unknown' : 'not-sent', reason, detail, options)
-    if (reason === 'aborted' && onAborted !== null) onAborted()
+    if (reason === 'aborted') onAborted?.run()
   }
 
   reject(outcome: AskOutcome, reason: AskFailureReason, detail: string, options?: ErrorOptions): void {
@@ -466,6 +469,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   protected release(more: More): void {
     if (more.onEnd !== null) more.onEnd()
     if (more.unlisten !== null) more.unlisten()
+    if (more.unfollow !== null) more.unfollow()
     more.scope?.askEnded?.()
     // The name is needed for messages.
     more.scope = null
@@ -475,6 +479,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     more.onEnd = null
     more.onAborted = null
     more.unlisten = null
+    more.unfollow = null
   }
 
   protected get asked(): string {

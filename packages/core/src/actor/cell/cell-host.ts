@@ -31,6 +31,8 @@ export interface CellHost {
   readonly registry: Registry
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
+  /** `isUrgent` is set when the node counts as down. */
+  readonly stopPhases: { readonly isUrgent: boolean }
   /** Supervises actors that are spawned without a supervision. */
   readonly supervise: Supervision
   /** Finds actors that wait for one another; null if the system does not report them. */

@@ -139,6 +139,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** Handles a message from the actor's own queues. */
   handle(head: Head, payload: unknown): void {
+    if (this.state === STOPPING && !lifecycle.takesWhileStopping(this, head, payload)) return
     if (typeof head === 'string') this.handleTell(head, payload)
     else this.handleFrom(head, payload)
     const { hooks } = this.host
@@ -256,7 +257,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   get canHandle(): boolean {
-    if (this.state !== RUNNING) return false
+    if (this.state !== RUNNING && this.ending?.handlesMessages !== true) return false
     const { waiting } = this
     return waiting === null || !(waiting.busy || waiting.suspended)
   }
@@ -469,6 +470,16 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   get isRestarting(): boolean {
     return this.state === RESTARTING
+  }
+
+  /** Whether an error fails only its own request: the actor has resumed, or is finishing its requests. */
+  get survivesErrors(): boolean {
+    return this.state === RUNNING || this.ending?.isFinishing === true
+  }
+
+  /** A deferred reply was given. A stop may have waited for it. */
+  requestEnded(): void {
+    if (this.state === STOPPING && this.ending?.handlesMessages === true) lifecycle.turnEnded(this)
   }
 
   /** Whether a stop or a restart is in progress. */

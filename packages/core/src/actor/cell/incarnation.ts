@@ -6,15 +6,17 @@ import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import { BY_WORK } from '../../supervision/judge.ts'
 import { abortable, sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
-import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
-import { nameOf, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
+import { type Caller, callerOf } from '../ask/caller.ts'
+import { type LateAnswers, lateReply } from '../ask/late-answers.ts'
+import { type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
 import { asDeclined } from '../ask/replied.ts'
 import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
 import { checkName, type Deferred, Forwarded, idOf, type Protocol } from '../protocol.ts'
-import { ActorRef, type AnyRef, type Ref } from '../ref.ts'
+import { type ActorRef, type AnyRef, asActorRef, type Ref } from '../ref.ts'
 import { checkActor, checkSpawnOptions, segmentOf } from '../spawn-options.ts'
 import { type KeyedTimer, TimerKey } from '../timer.ts'
+import { countPending, forward, type Message, takeCurrent } from './answering.ts'
 import type { Cell } from './cell.ts'
 import type { SubscribeOptions } from './cell-host.ts'
 import { childNamed, stopChild } from './children.ts'
@@ -22,8 +24,9 @@ import { drains, type StopOptions } from './life.ts'
 import { drainAndStopItself, stopItself } from './lifecycle.ts'
 import { GoneTarget, LocalRef } from './local-ref.ts'
 import { enqueueOwn } from './offers.ts'
-import { type CleanUp, OwedReply, Resources } from './resources.ts'
-import { stashCurrent, unstash } from './stash.ts'
+import { markHandledBy } from './refusals.ts'
+import { type CleanUp, CleanUps, OwedReply, Resources } from './resources.ts'
+import { checkRoomInStash, forgetCurrent, stash, unstash } from './stash.ts'
 
 /** An untyped protocol: `actor()` has already checked the user's types. */
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -72,7 +75,10 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   get remainingMs(): number | null {
-    return this.#live ? (this.#cell.currentOrigin?.remainingMs() ?? null) : null
+    const cell = this.#cell
+    // After an await any pending handler may be the caller.
+    const isAmbiguous = cell.dispatcher.running !== cell && countPending(cell) > 1
+    return this.#live && !isAmbiguous ? (cell.currentOrigin?.remainingMs() ?? null) : null
   }
 
   get caller(): Caller | null {
@@ -125,8 +131,11 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   onStop(cleanup: CleanUp): void {
-    this.check('onStop')
-    this.own.onStop(cleanup)
+    if (this.#live) return void this.own.onStop(cleanup)
+    // The resource was opened too late for the stop, and must be closed all the same.
+    const late = new CleanUps(this.#cell)
+    late.add(cleanup)
+    late.startAll()
   }
 
   watch(ref: AnyRef, name: string, ...payload: readonly unknown[]): void {
@@ -199,13 +208,26 @@ export class Incarnation implements Context<AnyProtocol> {
   stash(): Forwarded {
     this.check('stash')
     const cell = this.#cell
-    if (cell.current === null) throw new NoMessageError(cell.path, 'stash')
-    stashCurrent(cell, this)
-    return Forwarded.instance
+    const mayBeInterleaved = this.isAfterAwait && cell.interleavedNames !== null
+    if (cell.current === null && !mayBeInterleaved) throw new NoMessageError(cell.path, 'stash')
+    checkRoomInStash(cell)
+    if (!this.isAfterAwait) {
+      stash(cell, takeCurrent(cell), this)
+      forgetCurrent(cell)
+      return Forwarded.instance
+    }
+    const { own } = this
+    const { unstashes } = own
+    return this.late('stash', new Forwarded(), (message) => {
+      stash(cell, message, this)
+      // That call would have returned this message too.
+      if (own.unstashes !== unstashes) unstash(cell)
+    })
   }
 
   unstash(): void {
     this.check('unstash')
+    if (this.#resources !== null) this.#resources.unstashes++
     unstash(this.#cell)
   }
 
@@ -238,8 +260,10 @@ export class Incarnation implements Context<AnyProtocol> {
   protected workFailed(reason: unknown, request: Origin | null): void {
     if (!this.#live) return
     const error = toError(reason)
-    if (interruptionOf(reason, null, this.ownSignal) === null) this.#cell.fail(error, BY_WORK)
-    if (!this.#cell.isEnding) this.failReplyTo(request, error)
+    const interruption = interruptionOf(reason, null, this.ownSignal)
+    if (interruption === null) this.#cell.fail(error, BY_WORK)
+    if (interruption === 'stopped' && request !== null) this.#resources?.owedTo(request)?.abandon()
+    else if (this.#cell.survivesErrors) this.failReplyTo(request, error)
   }
 
   protected pipeResult(name: string, payload: unknown, request: Origin | null = null): void {
@@ -250,22 +274,50 @@ export class Incarnation implements Context<AnyProtocol> {
 
   reply<R>(): Deferred<R> {
     this.check('reply')
-    const origin = this.#cell.takeOrigin()
+    if (!this.isAfterAwait) return this.owe(this.#cell.takeOrigin())
+    const [reply, bind] = lateReply()
+    return this.late('reply', reply, (message) => {
+      bind(this.owe(message.origin))
+      message.origin = null
+    })
+  }
+
+  protected owe(origin: Origin | null): OwedReply {
     const isTell = origin === null || (origin.caller != null && origin.remainingMs() === null)
-    return isTell ? new OwedReply(null, () => {}) : this.own.owe(origin)
+    return isTell ? new OwedReply(this.#cell, null, () => {}) : this.own.owe(origin)
   }
 
   replyError(error: unknown): Forwarded {
     this.check('replyError')
-    const origin = this.#cell.takeOrigin()
-    if (origin !== null) refuse(origin, asDeclined(error))
-    return Forwarded.instance
+    return this.answer('replyError', (message) => {
+      markHandledBy(this.#cell, message.origin)
+      if (message.origin !== null) refuse(message.origin, asDeclined(error))
+      message.origin = null
+    })
   }
 
   forward(to: AnyRef, name?: string, payload?: unknown): Forwarded {
     this.check('forward')
-    this.#cell.currentOrigin?.markHandled?.()
-    return forwardFrom(this.#cell, to, name, payload)
+    const target = asActorRef(to)
+    return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload))
+  }
+
+  /** Whether a handler is pending, and the running code is not the start of one. */
+  protected get isAfterAwait(): boolean {
+    const cell = this.#cell
+    return cell.dispatcher.running !== cell && countPending(cell) > 0
+  }
+
+  /** Applies a call to the current message, or after an await to that of the handler that returns the result. */
+  protected answer(name: string, apply: (message: Message) => void): Forwarded {
+    if (this.isAfterAwait) return this.late(name, new Forwarded(), apply)
+    apply(takeCurrent(this.#cell))
+    return Forwarded.instance
+  }
+
+  protected late<R>(name: string, result: R, apply: (message: Message) => void): R {
+    const cell = this.#cell
+    return this.own.ownLateAnswers.add(name, result, cell.dispatcher.turn, countPending(cell), apply)
   }
 
   register(protocol: Protocol<AnyProtocol>): void {
@@ -307,6 +359,11 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#resources?.owesReplies ?? false
   }
 
+  /** Null until a call after an await needs them. */
+  get lateAnswers(): LateAnswers<Message> | null {
+    return this.#resources?.lateAnswers ?? null
+  }
+
   get ownSignal(): AbortSignal | null {
     return this.#resources?.ownSignal ?? null
   }
@@ -314,10 +371,10 @@ export class Incarnation implements Context<AnyProtocol> {
   /** Fails the reply that a handler has deferred before it threw. Without a restart, its caller would wait for the timeout. */
   failReplyTo(head: Origin | string | null, error: Error): void {
     if (head === null || typeof head === 'string') return
-    this.#resources?.owedTo(head)?.fail(error)
+    this.#resources?.failReplyTo(head, error)
   }
 
-  /** Calls `task` when this incarnation ends. Unlike a clean-up, it also runs after a kill. */
+  /** Calls `task` when this incarnation ends, after its cleanups. */
   atEnd(task: () => void): void {
     this.own.subscriptions.push(task)
   }
@@ -333,13 +390,19 @@ export class Incarnation implements Context<AnyProtocol> {
     this.#resources?.abort()
   }
 
-  get hasCleanUps(): boolean {
-    return this.#resources?.hasCleanUps === true
+  /** Whether it may have cleanups or deferred replies. */
+  get hasResources(): boolean {
+    return this.#resources?.outlastsTurn === true
   }
 
   /** Runs the clean-ups, the last one first. @returns a promise only when one of them is asynchronous */
   cleanUp(): Promise<void> | null {
     return this.#resources?.cleanUp() ?? null
+  }
+
+  /** Starts the cleanups that have not begun, without waiting for any. */
+  startCleanUps(): void {
+    this.#resources?.startCleanUps()
   }
 
   /**
@@ -382,17 +445,16 @@ async function run(work: (signal: AbortSignal) => unknown, signal: AbortSignal, 
   }
 }
 
-function asActorRef(ref: AnyRef): ActorRef<never> {
-  if (ref instanceof ActorRef) return ref as ActorRef<never>
-  throw new InvalidOptionError('context', 'ref', 'a ref of this system', ref)
-}
-
 /** Called by the runtime alone, some of them for each actor. */
 const INTERNAL: ReadonlySet<string> = new Set([
   'abort',
   'atEnd',
   'notify',
   'cleanUp',
+  'startCleanUps',
+  'owe',
+  'answer',
+  'late',
   'end',
   'check',
   'workFailed',
@@ -407,23 +469,4 @@ bindOnAccess(
 /** The `askTimeoutMs` of a running actor's system. Null if the actor does not run in this node's runtime. */
 export function askTimeoutOf({ self }: { readonly self: AnyRef }): number | null {
   return self instanceof LocalRef ? self.target.host.askTimeoutMs : null
-}
-
-/** `ctx.forward` for a router that does nothing else with the message. An ask that its target refuses stays `not-sent`. */
-export function relay(ctx: { readonly self: AnyRef }, to: AnyRef, name?: string, payload?: unknown): Forwarded {
-  const { target } = ctx.self as LocalRef<never>
-  if (target instanceof GoneTarget) throw new StaleContextError(target.path, 'forward')
-  return forwardFrom(target as Cell, to, name, payload)
-}
-
-function forwardFrom(cell: Cell, to: AnyRef, name: string | undefined, payload: unknown): Forwarded {
-  const { current, currentPayload } = cell
-  if (name === undefined && current === null) throw new NoMessageError(cell.path, 'forward')
-  const target = asActorRef(to)
-  const taken = cell.takeOrigin()
-  // The other actor takes over an ask. A timer or notice of this actor becomes a plain message there.
-  const origin = taken?.remainingMs() == null ? tellBy(callerOf(current), name ?? nameOf(current!)) : taken
-  if (name === undefined) target.deliver(nameOf(current!), currentPayload, origin)
-  else target.deliver(name, payload, origin)
-  return Forwarded.instance
 }

@@ -10,9 +10,9 @@ import type { PendingHandler } from './cell-host.ts'
 import { callHandler } from './handler-table.ts'
 import { turnEnded } from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
-import { admit, countExpiredInHandler, needsAdmission } from './refusals.ts'
+import { admit, needsAdmission } from './refusals.ts'
 import { TracedHead, untraced } from './tracing.ts'
-import { turnFailed } from './turns.ts'
+import { turnFailed, turnRejected, turnResolved } from './turns.ts'
 import type { Waiting } from './waiting.ts'
 
 /**
@@ -132,20 +132,20 @@ function runTurn(cell: Cell, queued: Head, payload: unknown): void {
 
 function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Origin | null): void {
   const waiting = cell.ownWaiting
-  const turn = new InterleavedTurn(cell, head, origin, cell.dispatcher.lastLookMs)
+  const { dispatcher } = cell
+  // The dispatcher has no head if the handler has stashed the message.
+  const message = { head: dispatcher.head as Head | null, payload: dispatcher.payload, origin, turn: dispatcher.turn }
+  const turn = new InterleavedTurn(cell, head, origin, dispatcher.lastLookMs)
   waiting.interleavedTurns ??= new RenewedSet()
   waiting.interleavedTurns.add(turn)
   cell.host.pendingHandlers.add(turn)
-  cell.dispatcher.promise = promise
+  dispatcher.promise = promise
   promise.then(
     (value) => {
-      if (!ends(cell, turn)) return
-      if (origin?.remainingMs() === 0) countExpiredInHandler(cell, origin)
-      origin?.settle(value)
-      cell.host.hooks?.handled(head, null)
+      if (ends(cell, turn)) turnResolved(cell, message, value)
     },
     (reason) => {
-      if (ends(cell, turn)) turnFailed(cell, head, origin, toError(reason))
+      if (ends(cell, turn)) turnRejected(cell, head, origin, toError(reason))
     },
   )
 }
@@ -166,6 +166,8 @@ export class InterleavedTurn implements PendingHandler {
   readonly #head: Head
   readonly origin: Origin | null
   readonly sinceMs: number
+  /** The dispatcher's number for the turn. */
+  readonly number: number
   watched = false
 
   constructor(cell: Cell, head: Head, origin: Origin | null, sinceMs: number) {
@@ -173,6 +175,7 @@ export class InterleavedTurn implements PendingHandler {
     this.#head = head
     this.origin = origin
     this.sinceMs = sinceMs
+    this.number = cell.dispatcher.turn
   }
 
   get path(): string {

@@ -49,7 +49,7 @@ export class Life {
 
 /** The actor handles no more messages, but others are to end first: younger ones of its cohort, or of its parent. */
 export const HELD = 0
-/** The pending handler ends, then the children stop one by one. */
+/** The pending handler and the requests that were begun end, then the children stop one by one. */
 export const WINDING = 1
 /** The children are gone, and the clean-ups run. */
 export const CLEANING = 2
@@ -72,11 +72,27 @@ export class Ending {
   untilMessage = false
   /** The children handle what they have before they stop. */
   draining = false
+  /** The stop is graceful, and requests that a handler has begun may still be open. */
+  isFinishing = false
+  /** Set while the actor waits for such requests. A caller may give up at any time, so it checks them periodically. */
+  nextCheck: Deadline | null = null
+  /** The end of the time for the requests of this actor and its descendants; null unless one of them has had to wait. */
+  requestsDueMs: number | null = null
   /** The active timer: first the stop timeout, then the restart delay. */
   limit: Deadline | null = null
 
   constructor(unstarted: boolean) {
     this.unstarted = unstarted
+  }
+
+  get handlesMessages(): boolean {
+    return this.nextCheck !== null
+  }
+
+  endFinishing(): void {
+    this.isFinishing = false
+    this.nextCheck?.cancel()
+    this.nextCheck = null
   }
 
   /** Replaces the reason and the details, and cancels the running timeout or restart delay. */

@@ -18,6 +18,7 @@ import { type Head, nameOf, OwnMessage } from '../ask/origin.ts'
 import { CHILD_FAILED, type ChildFailed } from '../protocol.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
+import { endingsOf, hasBegunRequests, isNeeded, mayFinish } from './finishing.ts'
 import { CLEANING, countRestarting, Ending, HELD, OVER, PARKED, WINDING } from './life.ts'
 import { enqueueOwn, rejectOffers } from './offers.ts'
 import { untraced } from './tracing.ts'
@@ -27,7 +28,8 @@ import { takeOldest } from './waiting.ts'
  * The steps of an actor's life after its start: failure, restart and stop.
  *
  * An incarnation ends in this order, whether a restart or a stop is the reason: the pending handler, the children from the
- * youngest to the oldest, the clean-ups. What does not end within `stopTimeoutMs` is killed.
+ * youngest to the oldest, the clean-ups. What does not end within `stopTimeoutMs` is killed. Before its children, a graceful stop
+ * waits for the requests that were begun: see `finishing.ts`.
  */
 
 /** A step that comes by the dispatcher's system lane, as it runs user code or continues another step. */
@@ -42,6 +44,8 @@ AT_ONCE.redirect('stopped', STOPPED_ITSELF)
 
 /** The scope of a message that outlives the incarnation. */
 const ALWAYS = { live: true } as const
+
+const CHECK_REQUESTS_MS = 50
 
 const NO_WATCHERS: readonly Watcher[] = []
 
@@ -78,12 +82,18 @@ function stopNow(cell: Cell): void {
     ending.draining = false
     post(cell, 'wind-down')
   }
-  windDown(cell, STOPPING, 'stopped')
+  stopGracefully(cell)
+}
+
+function stopGracefully(cell: Cell, details?: EndingDetails): void {
+  const wasRunning = cell.state === RUNNING
+  windDown(cell, STOPPING, 'stopped', details)
+  if (wasRunning && cell.ending !== null) cell.ending.isFinishing = mayFinish(cell)
 }
 
 /** The actor stops itself. That fails a permanent one. */
 export function stopItself(cell: Cell): void {
-  if (cell.options.restart !== 'permanent') windDown(cell, STOPPING, 'stopped', STOPPED_ITSELF)
+  if (cell.options.restart !== 'permanent') stopGracefully(cell, STOPPED_ITSELF)
   else if (cell.state === RUNNING) {
     const circumstances = cell.hasHandlers ? BY_ITSELF : { ...BY_ITSELF, minDelayMs: MIN_SETUP_BACKOFF_MS }
     failed(cell, new UnexpectedStopError(cell.path), circumstances)
@@ -135,7 +145,7 @@ class DrainMarker extends OwnMessage {
   }
 }
 
-/** Terminates immediately: kills the children, abandons the pending handler, and skips the cleanups. */
+/** Terminates immediately: kills the children, abandons the pending handler, and starts the cleanups without waiting for them. */
 export function kill(cell: Cell, why: string): void {
   if (cell.state === STOPPED || cell.ending?.reason === 'killed') return
   cell.host.report({ type: 'actor-killed', path: cell.path, why })
@@ -170,7 +180,8 @@ function windDown(
 ): void {
   if (cell.state >= towards) return void release(cell)
   // Fast path for short-lived actors: without a `Life`, no `Ending` is allocated.
-  if (details === STOPPED_ITSELF && cell.state === RUNNING && cell.life === null) {
+  const hasRequests = cell.busy || cell.incarnation?.owesReplies === true
+  if (details === STOPPED_ITSELF && cell.state === RUNNING && cell.life === null && !hasRequests) {
     cell.endAfterTurn()
     cell.state = STOPPING
     rejectOffers(cell)
@@ -195,10 +206,10 @@ function windDown(
   else windOn(cell, ending)
 }
 
-/** Completes the fast stop. Uses the full sequence if the actor has a `Life`, messages in the ring, a pending handler or cleanups. */
+/** Completes the fast stop. Uses the full sequence if the actor has a `Life`, messages in the ring, a pending handler or resources. */
 export function endAtOnce(cell: Cell): void {
   if (cell.state !== STOPPING || cell.ending !== null) return
-  if (cell.life === null && cell.inRing === 0 && !cell.busy && cell.incarnation?.hasCleanUps !== true) {
+  if (cell.life === null && cell.inRing === 0 && !cell.busy && cell.incarnation?.hasResources !== true) {
     endIncarnation(cell)
     gone(cell, AT_ONCE)
     return
@@ -206,6 +217,7 @@ export function endAtOnce(cell: Cell): void {
   const ending = new Ending(false)
   ending.redirect('stopped', STOPPED_ITSELF)
   cell.ownLife.ending = ending
+  ending.isFinishing = mayFinish(cell)
   windOn(cell, ending)
 }
 
@@ -233,7 +245,7 @@ function step(cell: Cell): void {
   if (ending === null || ending.phase !== WINDING) return
   // A setup or a handler that stops its own actor becomes pending only after `windOn`.
   if (cell.isSettingUp || cell.busy) limitEnding(cell, ending)
-  if (cell.busy || isDelayed(cell, ending)) return
+  if (cell.busy || isDelayed(cell, ending) || awaitsRequests(cell, ending)) return
   const child = nextToEnd(cell)
   if (child !== null) {
     // It stays listed until it is gone: its end brings the next signal.
@@ -255,6 +267,50 @@ function isDelayed(cell: Cell, ending: Ending): boolean {
   if (delaysStop === null) return false
   limitEnding(cell, ending)
   return delaysStop(ending.draining)
+}
+
+/** Lets a stopping actor handle the messages that its open requests need. @returns false once none is left, or their time is over */
+function awaitsRequests(cell: Cell, ending: Ending): boolean {
+  const leftMs = ending.isFinishing && hasBegunRequests(cell, ending) ? reserveTimeForRequests(cell) : 0
+  if (leftMs <= 0) {
+    ending.endFinishing()
+    return false
+  }
+  if (ending.nextCheck === null || cell.host.timers.remainingMs(ending.nextCheck) <= 0)
+    ending.nextCheck = cell.host.timers.after(Math.min(leftMs, CHECK_REQUESTS_MS), () => post(cell, 'wind-down'))
+  cell.schedule()
+  return true
+}
+
+/**
+ * Gives the rest of the stop timeout to the open requests, and the later steps a timeout of their own. Otherwise a reply that never
+ * comes would cost this actor, and all that stop after it, their cleanups.
+ *
+ * @returns the time that is left for the requests, in ms
+ */
+export function reserveTimeForRequests(cell: Cell): number {
+  const { timers } = cell.host
+  const nowMs = timers.nowMs()
+  let dueMs = Number.POSITIVE_INFINITY
+  for (const stopping of endingsOf(cell)) {
+    const ending = stopping.ending!
+    if (ending.requestsDueMs === null) {
+      const leftMs = ending.limit === null ? timeToStopMs(stopping) : timers.remainingMs(ending.limit)
+      ending.requestsDueMs = nowMs + leftMs
+      ending.endWait()
+      ending.limit = timers.after(leftMs + timeToStopMs(stopping), () => overdue(stopping))
+    }
+    dueMs = Math.min(dueMs, ending.requestsDueMs)
+  }
+  return dueMs - nowMs
+}
+
+/** Screens a queued message of a stopping actor. @returns false if it was discarded */
+export function takesWhileStopping(cell: Cell, head: Head, payload: unknown): boolean {
+  turnEnded(cell)
+  if (isNeeded(cell, head)) return true
+  discardOne(cell, untraced(head), payload)
+  return false
 }
 
 function cleanedUp(cell: Cell): void {
@@ -290,12 +346,14 @@ function nextToEnd({ life, keepsChildren }: Cell): Cell | null {
 }
 
 function endIncarnation(cell: Cell): void {
+  cell.incarnation?.startCleanUps()
   cell.endTurns()
   cell.incarnation?.end(cell.state === STOPPING)
   cell.incarnation = null
 }
 
 function terminate(cell: Cell, ending: Ending): void {
+  ending.endFinishing()
   ending.endWait()
   ending.phase = OVER
   endIncarnation(cell)
@@ -337,20 +395,19 @@ function discard(cell: Cell): void {
   const { waiting } = cell
   if (waiting === null) return
   cell.waiting = null
+  for (let queue = takeOldest(waiting); queue !== null; queue = takeOldest(waiting))
+    discardOne(cell, untraced(queue.head as Head), queue.payload)
+}
+
+function discardOne(cell: Cell, head: Head, payload: unknown): void {
   const { onUndelivered } = cell.options
-  for (let queue = takeOldest(waiting); queue !== null; queue = takeOldest(waiting)) {
-    const head = untraced(queue.head as Head)
-    const { payload } = queue
-    try {
-      if (onUndelivered !== undefined && isTold(head)) {
-        onUndelivered({ reason: 'stopped', target: cell.path, message: nameOf(head), payload })
-        continue
-      }
-    } catch (thrown) {
-      cell.host.logger(cell.path).error('onUndelivered threw', toError(thrown))
-    }
-    cell.undelivered('stopped', head, payload)
+  try {
+    if (onUndelivered !== undefined && isTold(head))
+      return void onUndelivered({ reason: 'stopped', target: cell.path, message: nameOf(head), payload })
+  } catch (thrown) {
+    cell.host.logger(cell.path).error('onUndelivered threw', toError(thrown))
   }
+  cell.undelivered('stopped', head, payload)
 }
 
 function childGone(parent: Cell, child: Cell): void {

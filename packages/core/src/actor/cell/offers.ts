@@ -52,7 +52,7 @@ export function rejectOffers(cell: Cell): void {
 
 /** Queues a timer's tick, a notification or a piped result. Such a message never becomes a dead letter. */
 export function enqueueOwn(cell: Cell, origin: Origin, payload: unknown): void {
-  if (cell.state >= STOPPING) return
+  if (cell.state >= STOPPING && cell.ending?.isFinishing !== true) return
   if (!cell.waiting?.offers?.promised || origin.last !== true) return void cell.enqueue(origin, payload)
   // For their senders, offers of other nodes are queued already. So a watch notice or a drain follows them.
   const behind = new PendingOffer(cell.ref, origin.message, Number.POSITIVE_INFINITY)

@@ -8,6 +8,7 @@ import { STOPPING } from '../../supervision/states.ts'
 import { isTold } from '../ask/caller.ts'
 import { type Head, nameOf, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
+import { isNeeded } from './finishing.ts'
 import * as interleaving from './interleaving.ts'
 import { noteSetupTrouble } from './lateness.ts'
 import * as lifecycle from './lifecycle.ts'
@@ -82,7 +83,7 @@ function enqueueChecked(cell: Cell, head: Head, payload: unknown): boolean {
 
 function enqueuePassed(cell: Cell, head: Head, payload: unknown, isTell: boolean): boolean {
   const { hooks } = cell.host
-  if (cell.state >= STOPPING) {
+  if (cell.state >= STOPPING && !isNeeded(cell, head)) {
     cell.undelivered(cell.state === STOPPING ? 'stopping' : 'stopped', head, payload)
     return true
   }

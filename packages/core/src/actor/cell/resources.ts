@@ -6,18 +6,20 @@ import { RenewedMap, RenewedSet } from '../../runtime/renewed.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
 import { type AskOptions, IN_PLACE_OF } from '../ask/ask.ts'
 import { failFor, refuse } from '../ask/ask-failure.ts'
-import { isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
-import { PendingAsk } from '../ask/pending-ask.ts'
+import { LateAnswers } from '../ask/late-answers.ts'
+import { askIn, isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
 import { asReplied } from '../ask/replied.ts'
 import type { Logger } from '../logger.ts'
 import type { Deferred } from '../protocol.ts'
 import type { ActorRef } from '../ref.ts'
 import { ActorTimer } from '../timer.ts'
 import type { Terminated, Watcher } from '../watcher.ts'
+import type { Message } from './answering.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
 import { LocalRef } from './local-ref.ts'
 import { enqueueOwn } from './offers.ts'
+import { markHandledBy } from './refusals.ts'
 
 /** The resources of one incarnation, such as timers and watches. Makes them, and ends them with the incarnation. */
 export class Resources {
@@ -33,12 +35,17 @@ export class Resources {
   readonly #links = new Map<string, Link>()
   readonly #owed = new RenewedMap<Origin, OwedReply>()
   #cleanUps: CleanUps | null = null
-  /** How to end each. Not clean-ups, because a kill leaves those out. */
+  /** How to end each. Not cleanups, which would slow the stop. */
   readonly subscriptions: (() => void)[] = []
   /** The number of running tasks. */
   tasks = 0
   /** The number of piped promises that have not settled. */
   pipes = 0
+  /** The number of calls of `ctx.unstash`. */
+  unstashes = 0
+  lateAnswers: LateAnswers<Message> | null = null
+  /** The error of work that the pending handler has begun, for a reply that the handler has not returned yet. */
+  #earlyFailure: { readonly origin: Origin; readonly error: Error } | null = null
   readonly #heldNotices: (readonly [Origin, unknown])[] = []
 
   constructor(cell: Cell) {
@@ -131,10 +138,21 @@ export class Resources {
     link?.end(false)
   }
 
+  get ownLateAnswers(): LateAnswers<Message> {
+    this.lateAnswers ??= new LateAnswers(this.#cell.path, (error) => this.log.error(error.message))
+    return this.lateAnswers
+  }
+
   /** Takes over the answer to whoever waits. */
   owe(origin: Origin): OwedReply {
-    const reply = new OwedReply(origin, () => this.#owed.delete(origin))
+    const reply = new OwedReply(this.#cell, origin, () => {
+      this.#owed.delete(origin)
+      this.#cell.requestEnded()
+    })
     this.#owed.set(origin, reply)
+    const failure = this.#earlyFailure
+    this.#earlyFailure = null
+    if (failure?.origin === origin) reply.fail(failure.error)
     return reply
   }
 
@@ -142,22 +160,34 @@ export class Resources {
     return this.#owed.get(origin)
   }
 
+  failReplyTo(origin: Origin, error: Error): void {
+    if (origin === this.#cell.currentOrigin && this.lateAnswers?.isEmpty === false)
+      this.#earlyFailure = { origin, error }
+    else this.owedTo(origin)?.fail(error)
+  }
+
   get owesReplies(): boolean {
-    return [...this.#owed.values()].some((reply) => isAwaited(reply.origin))
+    for (const { origin } of this.#owed.values()) if (isAwaited(origin)) return true
+    return false
   }
 
   onStop(cleanUp: CleanUp): void {
-    this.#cleanUps ??= new CleanUps((error) => this.log.error('a cleanup failed', error))
+    this.#cleanUps ??= new CleanUps(this.#cell)
     this.#cleanUps.add(cleanUp)
   }
 
-  get hasCleanUps(): boolean {
-    return this.#cleanUps !== null
+  /** Whether a stop has to run cleanups, or may have to wait for replies. */
+  get outlastsTurn(): boolean {
+    return this.#cleanUps !== null || this.#owed.size > 0
   }
 
   /** Runs the clean-ups, the last one first. @returns a promise only when one of them is asynchronous */
   cleanUp(): Promise<void> | null {
     return this.#cleanUps === null ? null : this.#cleanUps.run()
+  }
+
+  startCleanUps(): void {
+    this.#cleanUps?.startAll()
   }
 
   /** Ends all of it. @param actorEnds the incarnation is the actor's last one */
@@ -168,9 +198,8 @@ export class Resources {
     for (const watch of this.#watches.values()) watch.end()
     for (const link of this.#links.values()) link.end(actorEnds)
     for (const reply of this.#owed.values()) reply.abandon()
+    this.lateAnswers?.abandon()
     for (const unsubscribe of this.subscriptions) unsubscribe()
-    // One still under way has been given up.
-    this.#cleanUps?.giveUp()
   }
 }
 
@@ -187,8 +216,8 @@ export class CleanUps {
   readonly #waiting: CleanUp[] = []
   readonly #onFailure: (thrown: unknown) => void
 
-  constructor(onFailure: (error: Error) => void) {
-    this.#onFailure = (thrown) => onFailure(toError(thrown))
+  constructor(cell: Cell) {
+    this.#onFailure = (thrown) => cell.host.logger(cell.path).error('a cleanup failed', toError(thrown))
   }
 
   add(cleanUp: CleanUp): void {
@@ -204,9 +233,9 @@ export class CleanUps {
     return null
   }
 
-  /** Leaves out those that have not begun. */
-  giveUp(): void {
-    this.#waiting.length = 0
+  /** Starts those that have not begun. It waits for none, because there is no time left for one that hangs. */
+  startAll(): void {
+    while (this.#waiting.length > 0) void this.#runLast()
   }
 
   async #finish(pending: Promise<void>): Promise<void> {
@@ -227,10 +256,12 @@ export class CleanUps {
 
 /** An answer taken over by `ctx.reply()`. */
 export class OwedReply implements Deferred<unknown> {
+  readonly #cell: Cell
   #origin: Origin | null
   readonly #onEnd: () => void
 
-  constructor(origin: Origin | null, onEnd: () => void) {
+  constructor(cell: Cell, origin: Origin | null, onEnd: () => void) {
+    this.#cell = cell
     this.#origin = origin
     this.#onEnd = onEnd
   }
@@ -246,6 +277,7 @@ export class OwedReply implements Deferred<unknown> {
 
   reject(error: unknown): void {
     const origin = this.#take()
+    markHandledBy(this.#cell, origin)
     if (origin !== null) refuse(origin, asReplied(error))
   }
 
@@ -282,11 +314,11 @@ export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): 
  * @returns null if no signal can end the ask
  */
 function abortSignalOf(origin: Origin | null): AbortSignal | null {
-  const ask = origin?.inner ?? origin
-  if (!(ask instanceof PendingAsk) || !ask.isAbortable) return null
+  const ask = origin && askIn(origin)
+  if (ask?.isAbortable !== true) return null
   const controller = new AbortController()
-  if (ask.givenUp) controller.abort()
-  else ask.whenAborted(() => controller.abort())
+  if (ask.remainingMs() === 0) controller.abort()
+  else ask.whenAborted!(() => controller.abort())
   return controller.signal
 }
 

@@ -282,13 +282,14 @@ test('stashed messages become dead letters before queued ones when their actor s
   const { runtime, system, events } = await world()
   const ref = system.spawn(door([]))
   ref.tell('enter', 'a')
-  const asked = refusal(t, ref.ask('enter', 'b'))
+  const asked = refusal(t, ref.ask('enter', 'b', { timeoutMs: 60_000 }))
   await runtime.settle()
 
   const stopped = system.stop(ref)
+  await runtime.advance(5_000)
   await stopped
 
-  t.like(await asked, { outcome: 'not-sent', reason: 'stopped' })
+  t.like(await asked, { outcome: 'unknown', reason: 'stopped' })
   t.deepEqual(
     events.map((event) => event.type === 'dead-letter' && [event.reason, event.message, event.payload]),
     [

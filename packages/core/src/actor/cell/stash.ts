@@ -1,4 +1,4 @@
-import { StashFullError } from '../../errors.ts'
+import { NoMessageError, StashFullError } from '../../errors.ts'
 import { Fifo } from '../../mailbox/fifo.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import { DEFAULT_ACTOR_OPTIONS } from '../actor.ts'
@@ -6,24 +6,33 @@ import { callerOf, tellBy } from '../ask/caller.ts'
 import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
+import type { Message } from './answering.ts'
 import type { Cell } from './cell.ts'
+import { markHandledBy } from './refusals.ts'
 
-/** Stashes the current message, which must exist, together with its origin. @throws {StashFullError} */
-export function stashCurrent(cell: Cell, scope: { readonly live: boolean }): void {
+/** @throws {StashFullError} */
+export function checkRoomInStash(cell: Cell): void {
   const { stashCapacity } = cell.actor.options ?? DEFAULT_ACTOR_OPTIONS
   if (cell.waiting?.stash?.hasRoom(stashCapacity, cell.host.runtime.clock) === false)
     throw new StashFullError(cell.path, stashCapacity)
-  cell.currentOrigin?.markHandled?.()
-  const stashed = stashedHead(cell.current!, cell.takeOrigin(), scope)
-  const head = cell.host.tracing?.queued(stashed, cell) ?? stashed
-  const payload = cell.currentPayload
-  // The message must not be stashed twice.
-  const place = cell.pendingOwn ?? cell.dispatcher
-  place.head = null
-  place.payload = undefined
+}
+
+/** Stashes a message together with its origin. @throws {NoMessageError} if it is stashed already */
+export function stash(cell: Cell, message: Message, scope: { readonly live: boolean }): void {
+  if (message.head === null) throw new NoMessageError(cell.path, 'stash')
+  markHandledBy(cell, message.origin)
+  const stashed = stashedHead(message.head, message.origin, scope)
+  message.head = null
+  message.origin = null
   const { ownWaiting } = cell
   ownWaiting.stash ??= new Stash()
-  ownWaiting.stash.messages.push(head, payload)
+  ownWaiting.stash.messages.push(cell.host.tracing?.queued(stashed, cell) ?? stashed, message.payload)
+}
+
+/** The current message was stashed, and must not be stashed twice. */
+export function forgetCurrent({ dispatcher }: Cell): void {
+  dispatcher.head = null
+  dispatcher.payload = undefined
 }
 
 /** Returns all stashed messages to the front of the mailbox, in order. */

@@ -6,6 +6,7 @@ import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure
 import { NO_TURN } from '../ask/nested-ask.ts'
 import { type Head, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
+import { type Message, sweepLateAnswers } from './answering.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
 import { callHandler } from './handler-table.ts'
@@ -63,9 +64,29 @@ export function turnFailed(
   const named = failed == null ? circumstances : { ...circumstances, message: nameOf(failed) }
   // Loggers and error trackers read the request from the context.
   resumeTrace(tracing, trace, () => lifecycle.failed(cell, error, named))
-  if (cell.state !== RUNNING) return
+  if (!cell.survivesErrors) return
   if (head instanceof PipeResult) cell.incarnation?.failReplyTo(head.request, error)
   else if (origin === null) cell.incarnation?.failReplyTo(head, error)
+}
+
+/** Answers a message whose handler has awaited something, and then returned `value`. */
+export function turnResolved(cell: Cell, message: Message, value: unknown): void {
+  try {
+    cell.incarnation?.lateAnswers?.returned(message, value)
+  } catch (thrown) {
+    return void turnRejected(cell, message.head, message.origin, toError(thrown))
+  }
+  const { head, origin } = message
+  if (origin?.remainingMs() === 0) countExpiredInHandler(cell, origin)
+  origin?.settle(value)
+  if (head !== null) cell.host.hooks?.handled(head, null)
+  sweepLateAnswers(cell)
+}
+
+/** Handles the error of a handler that has awaited something. */
+export function turnRejected(cell: Cell, head: Head | null, origin: Origin | null, error: Error): void {
+  turnFailed(cell, head, origin, error)
+  sweepLateAnswers(cell)
 }
 
 /** Blocks the mailbox until the promise of the current handler settles. */
@@ -141,21 +162,17 @@ export class PendingTurn implements PendingHandler {
 
   #resolved(value: unknown): void {
     const cell = this.#cell
-    const { head } = this
+    const { head, payload } = this
     if (cell.dispatcher.lanes.timesContinuations === true)
       cell.dispatcher.lanes.continued(cell.kind, nameOf(head ?? ''), this.sinceMs)
-    if (this.#end()) {
-      if (cell.origin?.remainingMs() === 0) countExpiredInHandler(cell, cell.origin)
-      cell.answer(value)
-      if (head !== null) cell.host.hooks?.handled(head, null)
-    }
+    if (this.#end()) turnResolved(cell, { head, payload, origin: cell.takeOrigin(), turn: this.number }, value)
     cell.schedule()
   }
 
   #rejected(error: Error): void {
     const cell = this.#cell
     const { head } = this
-    if (this.#end()) turnFailed(cell, head, cell.takeOrigin(), error)
+    if (this.#end()) turnRejected(cell, head, cell.takeOrigin(), error)
     cell.schedule()
   }
 

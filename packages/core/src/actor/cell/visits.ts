@@ -123,6 +123,7 @@ export function scheduleVisit(cell: Cell): void {
   waiting.unsorted = false
   // An idle actor must not keep the last payload.
   waiting.mailbox?.forget()
+  if (cell.state === STOPPING) return
   if (cell.host.queuesOnly || cell.actor.isUrgent === true || waiting.offers !== null || waiting.slots !== null) return
   if (waiting.rejectsTell !== null) return
   if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) cell.mode &= ~(QUEUED | DISTURBED)

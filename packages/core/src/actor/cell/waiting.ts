@@ -42,6 +42,8 @@ export class Waiting {
   /** The same for `interleaved` alone. */
   interleavedPosted = false
   turn: PendingTurn | null = null
+  /** Whether a handler of the user has ever forwarded an ask to this actor. */
+  hasForwarded = false
   /** The messages of `ctx.stash()`. */
   stash: Stash | null = null
   /** Messages that have returned from the stash. While this is set, `deferred` is set too. */

@@ -1,4 +1,4 @@
-import { actor } from '../../actor/actor.ts'
+import { actor, builtIn } from '../../actor/actor.ts'
 import { LocalRef } from '../../actor/cell/local-ref.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
@@ -92,7 +92,7 @@ export function producer(options: ProducerOptions<unknown>): Actor<Inner> {
       ? loading(context, logged, settings, (found) => new Producing(context, settings, found))
       : new Producing(context, settings, logged)
   }
-  return actor(token, setup, { stashCapacity: settings.capacity, supervise: unlessLogIsDamaged })
+  return builtIn(actor(token, setup, { stashCapacity: settings.capacity, supervise: unlessLogIsDamaged }))
 }
 
 function isConsumer(value: unknown): string | null {

@@ -1,6 +1,6 @@
 import { actor } from '../../actor/actor.ts'
+import { relay } from '../../actor/cell/answering.ts'
 import type { Cell } from '../../actor/cell/cell.ts'
-import { relay } from '../../actor/cell/incarnation.ts'
 import { explainTimeout } from '../../actor/cell/lateness.ts'
 import { LocalRef } from '../../actor/cell/local-ref.ts'
 import type { Actor, Context } from '../../actor/context.ts'

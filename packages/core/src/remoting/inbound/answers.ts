@@ -1,4 +1,5 @@
 import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
+import { abandonHandled } from '../../actor/ask/ask-failure.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../actor/ask/origin.ts'
 import type { PendingAsk } from '../../actor/ask/pending-ask.ts'
@@ -6,16 +7,7 @@ import { isDeclined, isReplied, markDeclined, markReplied } from '../../actor/as
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
-import {
-  ActorFailedError,
-  describe,
-  isInstance,
-  isOverloaded,
-  isRetryable,
-  ReplyError,
-  textsOf,
-  unsentAnswer,
-} from '../../errors.ts'
+import { ActorFailedError, describe, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
 import { MARGIN } from '../../runtime/admission.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
@@ -188,6 +180,10 @@ export class RemoteReply implements Origin, Question {
     return this.route.roundTripMs
   }
 
+  get isHandled(): boolean {
+    return this.#isHandled
+  }
+
   markHandled(): void {
     this.#isHandled = true
   }
@@ -239,7 +235,8 @@ export class RemoteReply implements Origin, Question {
   }
 
   undelivered(reason: DeadLetterReason, cause: Error | null = null): boolean {
-    this.#send(this.#isHandled && isOverloaded(cause) ? 'abandoned:timeout' : `undelivered:${reason}`, cause)
+    if (this.#isHandled) abandonHandled(this, reason, cause)
+    else this.#send(`undelivered:${reason}`, cause)
     return true
   }
 

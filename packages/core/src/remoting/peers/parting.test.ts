@@ -50,7 +50,7 @@ for (const stallMs of [100, 499, 501, 1_500, 3_000]) {
 
 test('asks that a stopping node reads too late are not sent, and one that it has begun is unknown', async (t) => {
   const { world, network, server, remote, noted } = await connected()
-  const begun = outcomeOf(remote.ask('hold'))
+  const begun = outcomeOf(remote.ask('hold', undefined, { timeoutMs: 100 }))
   await world.time.advance(10)
   network.hold('caller', 'server')
   const late = [1, 2, 3].map((number) => outcomeOf(remote.ask('echo', number)))

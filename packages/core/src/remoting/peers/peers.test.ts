@@ -304,8 +304,8 @@ test('a forwarded ask ends as it ends on the other node: answered, failed, rejec
     'failed handler RangeError',
     'failed refused RangeError',
     'unknown timeout',
-    'not-sent unhandled',
-    'not-sent stale-ref',
+    'unknown unhandled Error',
+    'unknown stale-ref Error',
   ])
   await world.stop()
 })

@@ -138,13 +138,14 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
     const answer = router.ask('run', 'job')
     const late = await within(runtime, failure(router.ask('run', 'late', { timeoutMs: 50 })))
     workers[0]!.running.get('job')!.resolve('done')
-    const abandoned = failure(router.ask('run', 'abandoned'))
+    const abandoned = failure(router.ask('run', 'abandoned', { timeoutMs: 60_000 }))
     const broken = await within(runtime, failure(router.ask('fail')))
     router.tell('end')
 
     t.is(await within(runtime, answer), 'done')
     t.deepEqual([late.outcome, late.reason], ['unknown', 'timeout'])
     t.deepEqual([broken.outcome, broken.reason], ['failed', 'handler'])
+    await runtime.advance(5_000)
     t.deepEqual([(await abandoned).outcome, (await abandoned).reason], ['unknown', 'stopped'])
   },
 

@@ -10,7 +10,7 @@ import {
   relayed,
   type Terminated,
 } from '@troupe/core'
-import { withReads } from '@troupe/core/hooks/internal'
+import { builtIn, withReads } from '@troupe/core/hooks/internal'
 import { is, requireOptions, warnLimited } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
@@ -89,7 +89,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
   requireOptions('distributedCache', options, { caches: isCaches }, { ...ofSource, ...ofOwners, ...ofNear })
   const token: Protocol<Messages> = { id: Cache.id }
   const definition = actor(token, (ctx) => new DistributedCache(ctx, options), { supervise: alwaysResume })
-  return withReads(definition, CACHE_READS)
+  return withReads(builtIn(definition), CACHE_READS)
 }
 
 interface Messages extends Cache<unknown>, ReaderMessages, LoadTimer {}

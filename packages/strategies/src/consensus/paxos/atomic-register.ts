@@ -1,4 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
+import { builtIn } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
 import { answerLater } from '../../relay.ts'
 import { isReplicas } from '../../replication/replica-set.ts'
@@ -49,7 +50,7 @@ export function paxosRegister(options: PaxosRegisterActorOptions<unknown>): Acto
   let starts = 0
   type Waking = AtomicRegister<unknown> & { $wake: (wake: () => void) => void }
   const token: Protocol<Waking> = { id: AtomicRegister.id }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       // After a restart the used ballots are unknown, so the name must be new.
@@ -78,4 +79,5 @@ export function paxosRegister(options: PaxosRegisterActorOptions<unknown>): Acto
     },
     { supervise: alwaysResume },
   )
+  return builtIn(definition)
 }

@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Deferred, type Protocol, protocol } from '@troupe/core'
-import { explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { builtIn, explainTimeout, withReads } from '@troupe/core/hooks/internal'
 import { checkOptions, is } from '@troupe/core/internal'
 import { Client, type ClientMessages } from './client.ts'
 import type { AnyGroup, MemberRef, RaftGroup } from './group.ts'
@@ -84,5 +84,5 @@ export function raftClient(
     },
     { supervise: alwaysResume },
   )
-  return withReads(definition, ['read', 'followerRead', 'staleRead', 'status'])
+  return withReads(builtIn(definition), ['read', 'followerRead', 'staleRead', 'status'])
 }

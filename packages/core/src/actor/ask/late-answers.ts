@@ -1,0 +1,150 @@
+// Both runtimes use this file.
+import { NoMessageError } from '../../errors.ts'
+import { type Deferred, Forwarded } from '../protocol.ts'
+import type { Origin } from './origin.ts'
+
+/** The message of a handler that has ended. */
+export interface EndedMessage {
+  /** Orders the handlers of an actor by their start. */
+  readonly turn: number
+  /** Null for a tell, and once the answer is taken over. */
+  origin: Origin | null
+}
+
+/** A call whose result no handler has returned yet. */
+interface Call<M> {
+  readonly name: string
+  /** Orders the calls. */
+  readonly number: number
+  /** No handler with a later turn can have made it. */
+  readonly turn: number
+  /** Whether only one handler was pending. */
+  readonly hasOneCandidate: boolean
+  readonly apply: (message: M) => void
+}
+
+/** The result of a handler that may have made an open call, and forgotten to return it. */
+interface HeldAnswer {
+  readonly origin: Origin
+  readonly value: unknown
+  readonly turn: number
+  /** The number of the latest call before the handler ended. */
+  readonly lastCall: number
+}
+
+/**
+ * The calls of `ctx.reply`, `replyError`, `forward` and `stash` that one incarnation makes after an await. Any pending handler may have
+ * made such a call, or a callback of an earlier one. So it applies to the message of the handler that returns its result.
+ *
+ * A call that nobody returns may be a refusal. No request that it may have been meant for is answered as if it had not happened.
+ */
+export class LateAnswers<M extends EndedMessage> {
+  readonly #path: string
+  readonly #onUnreturned: (error: Error) => void
+  /** By their results, the oldest first. */
+  readonly #open = new Map<unknown, Call<M>>()
+  /** In the order in which their handlers have ended. */
+  readonly #held = new Set<HeldAnswer>()
+  #calls = 0
+  /** The turn of the latest call. */
+  #latestTurn = 0
+
+  constructor(path: string, onUnreturned: (error: Error) => void) {
+    this.#path = path
+    this.#onUnreturned = onUnreturned
+  }
+
+  get isEmpty(): boolean {
+    return this.#open.size === 0
+  }
+
+  /**
+   * @param result what the handler has to return
+   * @param turn that of the latest handler, or a later one
+   * @param pending the number of pending handlers
+   */
+  add<R>(name: string, result: R, turn: number, pending: number, apply: (message: M) => void): R {
+    this.#latestTurn = turn
+    this.#open.set(result, { name, number: ++this.#calls, turn, hasOneCandidate: pending === 1, apply })
+    return result
+  }
+
+  /** Applies the calls of a handler that has returned `value`. Takes `message.origin`, unless `value` is its answer now. */
+  returned(message: M, value: unknown): void {
+    if (this.#apply(value, message)) return
+    // A handler without a result, beside which no other one was pending, need not return the call.
+    if (value === undefined || value === Forwarded.instance) {
+      for (const [result, call] of this.#open) {
+        if (call.hasOneCandidate && call.turn >= message.turn) this.#apply(result, message)
+      }
+    }
+    const { origin, turn } = message
+    if (origin === null || this.isEmpty || this.#latestTurn < turn) return
+    this.#held.add({ origin, value, turn, lastCall: this.#calls })
+    message.origin = null
+  }
+
+  /** Call it after each handler. Ends the calls that no pending handler can return, and the wait of the answers behind them. */
+  sweep(oldestPendingTurn: number): void {
+    for (const [result, call] of this.#open) {
+      if (call.turn >= oldestPendingTurn) return void this.#release(call.number)
+      this.#open.delete(result)
+      this.#unreturned(call)
+    }
+    this.#release(Number.POSITIVE_INFINITY)
+  }
+
+  /** The incarnation has ended. */
+  abandon(): void {
+    for (const { origin } of this.#held) origin.abandoned('stopped')
+  }
+
+  /** @returns false if `result` is not that of an open call */
+  #apply(result: unknown, message: M): boolean {
+    const call = this.#open.get(result)
+    this.#open.delete(result)
+    call?.apply(message)
+    return call !== undefined
+  }
+
+  #release(oldestOpenCall: number): void {
+    for (const held of this.#held) {
+      if (held.lastCall >= oldestOpenCall) return
+      this.#held.delete(held)
+      held.origin.settle(held.value)
+    }
+  }
+
+  #unreturned({ name, number, turn }: Call<M>): void {
+    const error = new NoMessageError(this.#path, `ctx.${name}`, 'after an await, return its result from the handler')
+    this.#onUnreturned(error)
+    for (const held of this.#held) {
+      if (held.turn > turn || held.lastCall < number) continue
+      this.#held.delete(held)
+      held.origin.fail(error, 'handler')
+    }
+  }
+}
+
+/**
+ * A deferred reply whose request is not known yet.
+ *
+ * @returns the reply, and a function that passes its outcome on to the reply of that request
+ */
+export function lateReply(): readonly [reply: Deferred<unknown>, bind: (bound: Deferred<unknown>) => void] {
+  let target: Deferred<unknown> | undefined
+  let early: ((bound: Deferred<unknown>) => void) | undefined
+  const settle = (outcome: (bound: Deferred<unknown>) => void): void => {
+    if (target === undefined) early ??= outcome
+    else outcome(target)
+  }
+  const reply: Deferred<unknown> = {
+    resolve: (value) => settle((bound) => bound.resolve(value)),
+    reject: (error) => settle((bound) => bound.reject(error)),
+  }
+  const bind = (bound: Deferred<unknown>): void => {
+    target = bound
+    early?.(bound)
+  }
+  return [reply, bind]
+}

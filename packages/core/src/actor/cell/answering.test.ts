@@ -1,0 +1,182 @@
+import test from 'ava'
+import { bounded } from '../../mailbox/bounded.ts'
+import { timePasses, world } from '../../testing/world.ts'
+import { actor } from '../actor.ts'
+
+const endOf = (ask) => ask.catch((error) => `${error.outcome}: ${error.cause?.causeCode ?? error.cause?.message}`)
+
+/** The first request waits longer than the second, so each ends while the other is pending. */
+async function twoAtOnce(end, others = () => ({})) {
+  const { runtime, system, lines } = await world()
+  const setup = (ctx) => ({
+    ...others(ctx),
+    async get({ name, ms }) {
+      await timePasses(runtime, ms)
+      return end(ctx, name, runtime)
+    },
+  })
+  const ref = system.spawn(actor('desk', setup, { interleave: ['get'] }))
+  const ends = Promise.all([endOf(ref.ask('get', { name: 'a', ms: 20 })), endOf(ref.ask('get', { name: 'b', ms: 10 }))])
+  await runtime.advance(100)
+  return { ends: await ends, lines }
+}
+
+test('a reply that is deferred after an await answers the request of its own handler (law 25)', async (t) => {
+  const { ends } = await twoAtOnce((ctx, name, runtime) => {
+    const reply = ctx.reply()
+    void timePasses(runtime, 30).then(() => reply.resolve(name))
+    return reply
+  })
+  t.deepEqual(ends, ['a', 'b'])
+})
+
+test('a reply that is given before its handler returns it arrives (law 25)', async (t) => {
+  const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
+    const reply = ctx.reply()
+    reply.resolve(name)
+    reply.resolve('second')
+    await timePasses(runtime, 30)
+    return reply
+  })
+  t.deepEqual(ends, ['a', 'b'])
+})
+
+test('replyError after an await refuses the request of its own handler, also through a finally that waits (law 25)', async (t) => {
+  const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
+    if (name === 'a') return name
+    try {
+      return ctx.replyError(new Error('revoked'))
+    } finally {
+      await timePasses(runtime, 30)
+    }
+  })
+  t.deepEqual(ends, ['a', 'failed: revoked'])
+})
+
+test('forward after an await passes on the message of its own handler (law 25)', async (t) => {
+  const echo = actor('echo', () => ({ get: ({ name }) => `echo ${name}` }))
+  const { ends } = await twoAtOnce((ctx) => ctx.forward(ctx.spawn(echo)))
+  t.deepEqual(ends, ['echo a', 'echo b'])
+})
+
+test('stash after an await keeps the message of its own handler (law 25)', async (t) => {
+  const seen = new Set()
+  const { ends } = await twoAtOnce(
+    (ctx, name) => {
+      if (seen.has(name) || name === 'a') return name
+      seen.add(name)
+      ctx.after(30, 'release')
+      return ctx.stash()
+    },
+    (ctx) => ({ release: () => ctx.unstash() }),
+  )
+  t.deepEqual(ends, ['a', 'b'])
+})
+
+test('a message that is stashed after an await is not left behind by an unstash before its handler ends', async (t) => {
+  const seen = new Set()
+  const { ends } = await twoAtOnce((ctx, name) => {
+    if (seen.has(name)) return name
+    seen.add(name)
+    const stashed = ctx.stash()
+    ctx.unstash()
+    return stashed
+  })
+  t.deepEqual(ends, ['a', 'b'])
+})
+
+test('a refusal that no handler returns lets no request pass that it may have been meant for (law 25)', async (t) => {
+  const { ends, lines } = await twoAtOnce((ctx, name) => {
+    if (name === 'b') ctx.replyError(new Error('revoked'))
+    return 'allowed'
+  })
+  t.deepEqual(ends, ['failed: NO_MESSAGE', 'failed: NO_MESSAGE'])
+  t.regex(lines.join(), /error .*ctx\.replyError .*return its result/)
+})
+
+test('work that outlives its handler cannot answer the next request (law 25)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    statement({ user, ms }) {
+      const work = timePasses(runtime, ms).then(() => {
+        const reply = ctx.reply()
+        reply.resolve(`statement of ${user}`)
+        return reply
+      })
+      return Promise.race([work, timePasses(runtime, 20).then(() => 'too slow')])
+    },
+  })
+  const ref = system.spawn(actor('bank', setup))
+  const ends = [endOf(ref.ask('statement', { user: 'a', ms: 25 })), endOf(ref.ask('statement', { user: 'b', ms: 10 }))]
+  await runtime.advance(100)
+  t.deepEqual(await Promise.all(ends), ['too slow', 'statement of b'])
+})
+
+test('the only pending handler need not return its forward, if it has no result', async (t) => {
+  const { runtime, system } = await world()
+  const echo = system.spawn(actor('echo', () => ({ say: (text) => text })))
+  const setup = (ctx) => ({
+    async say() {
+      await null
+      ctx.forward(echo)
+    },
+  })
+  const answer = system.spawn(actor('front', setup)).ask('say', 'hello')
+  await runtime.settle()
+  t.is(await answer, 'hello')
+})
+
+test('a pipe that rejects before its handler has returned the reply fails that reply', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    async sell() {
+      await null
+      const reply = ctx.reply()
+      ctx.pipe(Promise.reject(new Error('declined')), 'charged')
+      return reply
+    },
+  })
+  const end = endOf(system.spawn(actor('office', setup)).ask('sell'))
+  await runtime.settle()
+  t.regex(await end, /^failed: .*declined$/)
+})
+
+test('an ask that a handler has forwarded to a full or stopped actor ends as unknown (law 26)', async (t) => {
+  const { runtime, system } = await world()
+  const printer = actor('printer', () => ({ print: () => timePasses(runtime, 10) }))
+  const [full, stopped] = [system.spawn(printer, { mailbox: bounded({ capacity: 1 }) }), system.spawn(printer)]
+  const till = system.spawn(actor('till', (ctx) => ({ pay: (to) => ctx.forward(to, 'print') })))
+  await system.stop(stopped)
+  full.tell('print')
+  await runtime.settle()
+  full.tell('print')
+
+  t.like(await till.ask('pay', full).catch((error) => error), { outcome: 'unknown', reason: 'mailbox-full' })
+  t.like(await till.ask('pay', stopped).catch((error) => error), { outcome: 'unknown', reason: 'stopped' })
+})
+
+test('an abort reaches the asks of each actor that a request passes (law 13)', async (t) => {
+  const { runtime, system } = await world()
+  const printed = []
+  const press = system.spawn(actor('press', (ctx) => ({ rest: () => ctx.sleep(100), print: (n) => printed.push(n) })))
+  const station = (n, next) =>
+    system.spawn(
+      actor('station', (ctx) => ({
+        order() {
+          const printing = ctx.ask(press, 'print', n).catch(() => {})
+          return next === null ? printing : ctx.forward(next)
+        },
+      })),
+    )
+  const first = station(1, station(2, station(3, null)))
+  const caller = new AbortController()
+  press.tell('rest')
+  const end = first.ask('order', undefined, { signal: caller.signal }).catch((error) => error.reason)
+  await runtime.advance(10)
+
+  caller.abort()
+  await runtime.advance(200)
+
+  t.is(await end, 'aborted')
+  t.deepEqual(printed, [])
+})

@@ -1,0 +1,178 @@
+import test from 'ava'
+import { timePasses, world } from '../../testing/world.ts'
+import { actor } from '../actor.ts'
+
+const PATIENT = { timeoutMs: 60_000 }
+const endOf = (ask) => ask.catch((error) => `${error.outcome}, ${error.reason}`)
+
+const DEFERRALS = {
+  'a pipe': (ctx, reply, later) =>
+    ctx.pipe(
+      later.then(() => reply),
+      'finish',
+    ),
+  'a task': (ctx, reply, later) => ctx.task(() => later.then(() => reply.resolve('done'))),
+  'a tick': (ctx, reply) => ctx.after(100, 'finish', reply),
+  'a tell': (ctx, reply, later) => later.then(() => ctx.self.tell('finish', reply)),
+}
+
+for (const [how, defer] of Object.entries(DEFERRALS)) {
+  test(`a graceful stop waits for a reply that comes by ${how}, and refuses new asks (law 27)`, async (t) => {
+    const { runtime, system } = await world()
+    const setup = (ctx) => ({
+      async work(ms) {
+        await timePasses(runtime, ms)
+        const reply = ctx.reply()
+        void defer(ctx, reply, timePasses(runtime, 100))
+        return reply
+      },
+      finish: (reply) => reply.resolve('done'),
+    })
+    const ref = system.spawn(actor('office', setup))
+    const ends = [endOf(ref.ask('work', 0)), endOf(ref.ask('work', 150)), endOf(ref.ask('work', 0))]
+    await runtime.advance(10)
+
+    const stopped = system.stop().then(() => runtime.clock.now())
+    for (const ms of [10, 180]) {
+      await runtime.advance(ms)
+      ends.push(endOf(ref.ask('work', 0)))
+    }
+    await runtime.advance(1_000)
+
+    t.deepEqual(await Promise.all(ends), ['done', 'done', 'not-sent, stopped', ...Array(2).fill('not-sent, stopping')])
+    t.true((await stopped) <= 251)
+  })
+}
+
+test('a graceful stop finishes stashed asks, and those that were forwarded to a child (law 27)', async (t) => {
+  const { runtime, system } = await world()
+  const printer = actor('printer', () => ({ work: (n) => timePasses(runtime, 10).then(() => n) }))
+  const setup = (ctx) => {
+    const child = ctx.spawn(printer)
+    ctx.after(50, 'open')
+    return {
+      work: () => ctx.stash(),
+      open() {
+        ctx.become({ work: () => ctx.forward(child) })
+        ctx.unstash()
+      },
+    }
+  }
+  const ref = system.spawn(actor('office', setup))
+  const ends = Promise.all([1, 2, 3].map((n) => endOf(ref.ask('work', n))))
+  await runtime.advance(10)
+
+  void system.stop(ref)
+  await runtime.advance(1_000)
+
+  t.deepEqual(await ends, [1, 2, 3])
+})
+
+test('an actor that stops itself finishes its pipes, and handles no further tell (law 27)', async (t) => {
+  const { runtime, system } = await world()
+  const bids = []
+  const setup = (ctx) => ({
+    close() {
+      const reply = ctx.reply()
+      ctx.pipe(
+        timePasses(runtime, 100).then(() => reply),
+        'saved',
+      )
+      ctx.stop()
+      return reply
+    },
+    saved: (reply) => reply.resolve('closed'),
+    bid: (cents) => bids.push(cents),
+  })
+  const ref = system.spawn(actor('auction', setup))
+  const end = endOf(ref.ask('close'))
+  ref.tell('bid', 1)
+  await runtime.advance(10)
+  ref.tell('bid', 2)
+  await runtime.advance(1_000)
+
+  t.is(await end, 'closed')
+  t.deepEqual(bids, [])
+})
+
+test('a reply that never comes delays a stop by its timeout, and costs no actor its cleanup (law 27)', async (t) => {
+  const { runtime, system, events } = await world()
+  const saved = []
+  const saving = (ctx) => {
+    ctx.onStop(() => timePasses(runtime, 1_000).then(() => void saved.push(runtime.clock.now())))
+    return { poll: () => ctx.reply() }
+  }
+  const parent = system.spawn(actor('parent', (ctx) => ({ spawn: () => ctx.spawn(actor('feed', saving)) })))
+  const feeds = [await parent.ask('spawn'), await parent.ask('spawn')]
+  const ends = Promise.all(feeds.map((feed) => endOf(feed.ask('poll', undefined, PATIENT))))
+  await runtime.settle()
+
+  void system.stop(parent)
+  await runtime.advance(20_000)
+
+  t.deepEqual(await ends, ['unknown, stopped', 'unknown, stopped'])
+  t.deepEqual(saved, [6_000, 7_000])
+  t.deepEqual(events, [])
+})
+
+test('a stop does not wait for a reply whose caller has given up, or whose work it has aborted (law 27)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    poll: () => ctx.reply(),
+    nap() {
+      ctx.pipe(ctx.sleep(3_000), 'woken')
+      return ctx.reply()
+    },
+  })
+  const ref = system.spawn(actor('feed', setup))
+  const ends = Promise.all([endOf(ref.ask('poll', undefined, { timeoutMs: 100 })), endOf(ref.ask('nap'))])
+  await runtime.settle()
+
+  const stopped = system.stop(ref).then(() => runtime.clock.now())
+  await runtime.advance(1_000)
+
+  t.deepEqual(await ends, ['unknown, timeout', 'unknown, stopped'])
+  t.true((await stopped) <= 150)
+})
+
+test('a failed pipe fails its reply during a stop too (law 27)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    sell() {
+      ctx.pipe(
+        timePasses(runtime, 100).then(() => Promise.reject(new Error('declined'))),
+        'charged',
+      )
+      return ctx.reply()
+    },
+  })
+  const ref = system.spawn(actor('office', setup))
+  const end = endOf(ref.ask('sell'))
+  await runtime.settle()
+
+  void system.stop(ref)
+  await runtime.advance(101)
+
+  t.is(await end, 'failed, handler')
+})
+
+test('a cleanup runs if a setup registers it after the stop timeout, or if an earlier one hangs (law 9)', async (t) => {
+  const { runtime, system, lines } = await world()
+  const closed = []
+  const setup = async (ctx) => {
+    ctx.onStop(() => void closed.push('file'))
+    ctx.onStop(() => new Promise(() => {}))
+    await timePasses(runtime, 8_000)
+    ctx.onStop(() => void closed.push('connection'))
+    ctx.onStop(() => Promise.reject(new Error('already closed')))
+    return {}
+  }
+  const ref = system.spawn(actor('session', setup))
+  await runtime.settle()
+
+  void system.stop(ref)
+  await runtime.advance(10_000)
+
+  t.deepEqual(closed, ['file', 'connection'])
+  t.true(lines.includes('error a cleanup failed: already closed'))
+})

@@ -1,0 +1,41 @@
+// The first step of a graceful stop. `actor/cell/finishing.ts` has the same rules for nodes, with their reasons.
+import { isAwaited } from '../actor/ask/origin.ts'
+import { RUNNING, STOPPING } from '../supervision/states.ts'
+import type { Cell } from './cell.ts'
+import type { QueuedMessage } from './queue.ts'
+
+/** Whether a stop may wait for requests. A failure and a restart of an ancestor do not. */
+export function mayFinish(cell: Cell): boolean {
+  return endingsOf(cell).every(({ state, ending }) => state === STOPPING && ending!.reason === 'stopped')
+}
+
+/** The actor, and the ancestors whose ends wait for its end. */
+export function endingsOf(cell: Cell): readonly Cell[] {
+  const above = cell.parent?.keepsChildren === false ? endingsOf(cell.parent) : []
+  return cell.ending ? [cell, ...above] : above
+}
+
+/** Whether a caller waits for a request that is deferred, stashed, or forwarded into the mailbox. */
+export function hasBegunRequests(cell: Cell): boolean {
+  const queued = cell.front.length + cell.back.length + cell.beside.length + (cell.mailbox?.size ?? 0)
+  return awaitsMessages(cell) || (!cell.ending!.byItself && queued > 0 && cell.hasForwarded === true)
+}
+
+/** Whether a request may need a further message, such as the result of a pipe. */
+function awaitsMessages({ life, stash, ending }: Cell): boolean {
+  for (const origin of life?.owed ?? []) if (isAwaited(origin)) return true
+  return !ending!.byItself && stash.some(({ origin }) => isAwaited(origin))
+}
+
+/** Whether a stopping actor handles a message. */
+export function isNeeded(cell: Cell, { own, origin }: QueuedMessage): boolean {
+  if (!cell.ending?.isFinishing) return false
+  if (own) return cell.pending.size > 0 || awaitsMessages(cell)
+  if (cell.ending.byItself) return false
+  return origin === null ? awaitsMessages(cell) : origin.isHandled === true
+}
+
+/** Whether an error fails only its own request: the actor has resumed, or is finishing its requests. */
+export function survivesErrors({ state, ending }: Cell): boolean {
+  return state === RUNNING || ending?.isFinishing === true
+}
