@@ -19,6 +19,7 @@ import {
   LeastConnections,
   LeastLoaded,
   RoundRobin,
+  type Target,
 } from '@troupe/strategies/balancing'
 import {
   type Checker,
@@ -61,6 +62,7 @@ function deskOf(node: SimulatedNode): Actor<Desk> {
       if (nowMs >= brokenFromMs && nowMs < brokenFromMs + 1_500)
         throw Object.assign(new Error('ill'), { code: BROKEN_DESK })
       node.note('begun', op)
+      node.note('begun-at', [op, node.name])
       const reply = ctx.reply<number>()
       scheduler.after(workMs, () => reply.resolve(op))
       return reply
@@ -76,6 +78,25 @@ function hasDesk({ name, others }: SimulatedNode): boolean {
   return name !== DESKLESS || others.length === 0
 }
 
+/** Notes each change of the live desks, the only cause for which a key may move. */
+class NotedHashing extends HashBalancing {
+  readonly #node: SimulatedNode
+  #ids: string | null = null
+
+  constructor(node: SimulatedNode) {
+    super()
+    this.#node = node
+  }
+
+  members(targets: readonly Target[]): void {
+    const ids = targets.map(({ id }) => id).join()
+    if (ids !== this.#ids) this.#node.note('desks', this.#node.name)
+    this.#ids = ids
+  }
+}
+
+const KEYS = 10
+
 /** Starts a balancer and, except on `DESKLESS`, a desk. The seed chooses the options of the balancer. */
 async function start(node: SimulatedNode): Promise<void> {
   const { random } = node
@@ -84,27 +105,35 @@ async function start(node: SimulatedNode): Promise<void> {
   const strategy = choose<BalancingStrategy>(
     new RoundRobin(),
     new LeastConnections(),
-    new HashBalancing(),
+    new NotedHashing(node),
     new LeastLoaded(),
   )
   if (hasDesk(node)) {
     const limits = { maxInFlight: 4, maxQueued: 4, supervise: oneForOne({ decide: () => 'resume' }) }
     system.register(Desk, system.spawn(hosted(deskOf(node), limits), { name: 'desk' }))
   }
+  const maxInFlight = choose(3, 100)
+  const inFlight = choose(5, 100)
+  const hedge = choose<object | false>(false, { minDelayMs: 5 })
+  const affinity = choose<object | false>(false, { maxKeys: 5 })
+  const keyOf = ({ op }: Order): number => {
+    if (strategy instanceof NotedHashing && affinity === false) node.note('routed', [op, node.name])
+    return op % KEYS
+  }
   const front = balancer<Desk>({
     strategy,
     follow: Desk,
     idempotent: ['again'],
     priority: (_, order) => (order as Order).op % 2,
-    key: (_, order) => String((order as Order).op % 10),
-    maxInFlight: choose(3, 100),
-    limits: { inFlight: choose(5, 100) },
+    key: (_, order) => keyOf(order as Order),
+    maxInFlight,
+    limits: { inFlight },
     queue: { timeoutMs: 1_000 },
     awayTimeoutMs: 100,
     eject: { failures: 3, baseMs: 300, maxMs: 1_000, maxShare: 0.5 },
     slowStart: { windowMs: 2_000 },
-    hedge: choose<object | false>(false, { minDelayMs: 5 }),
-    affinity: choose<object | false>(false, { maxKeys: 5 }),
+    hedge,
+    affinity,
   })
   system.register(Front, system.spawn(front, { name: 'front' }))
 }
@@ -171,6 +200,28 @@ function judge({ name, op }: Given, outcome: Outcome, times: number): string | n
   return outcome === 'not-done' && times > 0 ? `order ${op} counts as not done, and was begun` : null
 }
 
+/** A balancer sends the orders of a key to one desk, for as long as its live desks are the same (law 25). */
+export const keys: Checker = {
+  name: 'keys',
+  check(history) {
+    /** By the node of a balancer: the orders that it has got since its desks last changed, and the desk of each key. */
+    const periods = new Map<string, { readonly ops: Set<number>; readonly desks: Map<number, string> }>()
+    for (const event of history) {
+      if (event.f === 'desks') periods.set(event.value as string, { ops: new Set(), desks: new Map() })
+      if (event.f !== 'routed' && event.f !== 'begun-at') continue
+      const [op, node] = event.value as [number, string]
+      if (event.f === 'routed') periods.get(node)?.ops.add(op)
+      else {
+        const period = periods.values().find(({ ops }) => ops.has(op))
+        const desk = period?.desks.getOrInsert(op % KEYS, node) ?? node
+        const message = `order ${op} went to ${node}, although its key is on ${desk}`
+        if (desk !== node) return { verdict: 'illegal', message, conflict: [event] }
+      }
+    }
+    return { verdict: 'ok' }
+  },
+}
+
 /** Whether all balancers know all desks, and no request is queued. */
 async function settled(cluster: SimulatedCluster): Promise<boolean> {
   if (!isLinked(cluster)) return false
@@ -222,7 +273,7 @@ async function rush(cluster: SimulatedCluster, system: ActorSystem): Promise<str
 
 /**
  * Balancers: targets crash, pause, fail and return. Each acknowledged request was handled, and only idempotent ones are
- * repeated.
+ * repeated. A key stays with its desk.
  */
 export const balancers = scenario({
   name: 'balancers',
@@ -238,5 +289,5 @@ export const balancers = scenario({
   client,
   converged: settled,
   settle,
-  checkers: [orders],
+  checkers: [orders, keys],
 })
