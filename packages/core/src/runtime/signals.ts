@@ -109,7 +109,8 @@ let ofThisProcess: ProcessSignals | null = null
 /** The signals of this process; null in browsers. */
 export function hostSignals(): Signals | null {
   const process = (globalThis as { process?: Partial<SignalledProcess> }).process
-  if (process === undefined || typeof process.on !== 'function' || typeof process.exit !== 'function') return null
+  if (process === undefined || typeof process.prependListener !== 'function' || typeof process.exit !== 'function')
+    return null
   ofThisProcess ??= new ProcessSignals(process as SignalledProcess, globalThis.performance)
   return ofThisProcess
 }

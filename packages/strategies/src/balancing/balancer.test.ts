@@ -779,7 +779,7 @@ function queued(sequence: number, priority = 0): Queued {
   return { sequence, priority, owner: sequence % 4, sizeBytes: 10 }
 }
 
-test('affinity: a key keeps its target while it is used, and the keys unused longest are forgotten first', (t) => {
+test('affinity: a key keeps its target while it is used, and further keys overflow until they may have expired', (t) => {
   const affinity = new Affinity({ maxKeys: 2, ttlMs: 100 })
   affinity.settle('k', 'a', 0)
   affinity.settle('l', 'b', 0)
@@ -789,8 +789,9 @@ test('affinity: a key keeps its target while it is used, and the keys unused lon
   affinity.settle('m', 'c', 60)
   t.deepEqual(
     ['k', 'l', 'm'].map((key) => affinity.homeOf(key, 60)),
-    ['a', undefined, 'c'],
+    ['a', 'b', undefined],
   )
+  t.deepEqual([affinity.overflows(159), affinity.overflows(160)], [true, false])
   t.is(affinity.homeOf('k', 150), undefined)
   affinity.settle('n', 'c', 1_000)
   t.is(affinity.size, 1, 'those that are over leave with the next one')

@@ -18,6 +18,7 @@ const TIES = {
   Zones: () => ({ strategy: new balancing.Zones({ zones: ['here'], within: new HashBalancing() }) }),
   Aperture: () => ({ strategy: new balancing.Aperture({ caller: 0, callers: 1, within: new HashBalancing() }) }),
   affinity: () => ({ strategy: new RoundRobin(), affinity: {} }),
+  'affinity beyond maxKeys': () => ({ strategy: new RoundRobin(), affinity: { maxKeys: 5 } }),
 }
 
 async function stage() {

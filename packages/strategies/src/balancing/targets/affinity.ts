@@ -2,7 +2,7 @@ import { checkOptions, defined, is } from '@troupe/core/internal'
 
 /** How many keys a balancer remembers with their last target, and for how long. */
 export interface AffinityOptions {
-  /** Maximum number of keys. Then the one that was unused for longest is dropped. Default 10,000. */
+  /** Maximum number of keys. Further keys are placed as by `HashBalancing`. Default 10,000. */
   readonly maxKeys?: number
   /** How long a key is remembered after its last request, in ms. Default 1,800,000, half an hour. */
   readonly ttlMs?: number
@@ -27,6 +27,8 @@ export class Affinity {
   readonly #ttlMs: number
   /** In order of their last use, because a Map keeps the order of insertion. */
   readonly #homes = new Map<string, Home>()
+  /** Until this time, a key may be in use that has found no room here. */
+  #overflowsUntilMs = Number.NEGATIVE_INFINITY
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: AffinityOptions = {}) {
@@ -48,12 +50,24 @@ export class Affinity {
     return undefined
   }
 
+  /** Whether a key without a home has to be placed by its hash, so that it stays with its target without being remembered. */
+  overflows(nowMs: number): boolean {
+    this.#forgetExpired(nowMs)
+    return this.#homes.size >= this.#maxKeys || nowMs < this.#overflowsUntilMs
+  }
+
   /** Records that a request with this key goes to that target. */
   settle(key: string, id: string, nowMs: number): void {
+    this.#forgetExpired(nowMs)
     this.#homes.delete(key)
-    this.#homes.set(key, { id, untilMs: nowMs + this.#ttlMs })
+    const untilMs = nowMs + this.#ttlMs
+    if (this.#homes.size < this.#maxKeys) this.#homes.set(key, { id, untilMs })
+    else this.#overflowsUntilMs = untilMs
+  }
+
+  #forgetExpired(nowMs: number): void {
     for (const [oldest, { untilMs }] of this.#homes) {
-      if (this.#homes.size <= this.#maxKeys && untilMs > nowMs) break
+      if (untilMs > nowMs) break
       this.#homes.delete(oldest)
     }
   }

@@ -1,6 +1,7 @@
 import type { Chooser } from '../chooser.ts'
 import type { Request } from '../requests/request.ts'
 import type { SlowStart } from '../resilience/slow-start.ts'
+import { HashBalancing } from '../strategies/hash-balancing.ts'
 import { tiesKeys } from '../strategy.ts'
 import type { Affinity } from './affinity.ts'
 import type { Member } from './member.ts'
@@ -15,6 +16,8 @@ export class Selection {
   readonly #chooser: Chooser<Member>
   readonly #slowStart: SlowStart | null
   readonly #affinity: Affinity | null
+  /** Places the keys for which the affinity has no room. */
+  readonly #overflow = new HashBalancing()
   /** The number of requests in the present round, of which the first ones may go to all targets. */
   #turn = 0
   /** The available targets with a reduced share, the smallest first. */
@@ -44,7 +47,9 @@ export class Selection {
     const homeId = this.#affinity?.homeOf(key, nowMs)
     const home = homeId === undefined ? undefined : this.#targets.get(homeId)
     if (home !== undefined) return home
-    return (tiesKeys(this.#chooser.strategy) && this.#chooser.pick(this.#targets.all, key, nowMs)) || null
+    const { all } = this.#targets
+    if (tiesKeys(this.#chooser.strategy)) return this.#chooser.pick(all, key, nowMs) ?? null
+    return this.#affinity?.overflows(nowMs) === true ? (this.#overflow.pick(all, key) ?? null) : null
   }
 
   /** Call it when the request's `owner` is up to date. @returns undefined when the request has to wait */
