@@ -294,11 +294,12 @@ export class FrameTooLargeError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.FrameTooLargeError')
   override readonly name = 'FrameTooLargeError'
   readonly code = 'FRAME_TOO_LARGE'
+  /** The size that the message had reached when its encoding stopped. */
   declare readonly sizeBytes: number
   declare readonly limitBytes: number
 
   constructor(sizeBytes: number, limitBytes: number) {
-    super(`a message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; send it in parts`)
+    super(`a message of at least ${sizeBytes} bytes exceeds the limit of ${limitBytes}; send it in parts`)
     this.sizeBytes = sizeBytes
     this.limitBytes = limitBytes
   }

@@ -20,7 +20,10 @@ export { ActorRef, nodeOf } from './actor/ref.ts'
 // Links, peers and clients
 
 export { DataCodec } from './codec/cbor.ts'
+export { classTraitsOf, describeHidden } from './codec/hidden-state.ts'
 export { lostClassIn } from './codec/lost-class.ts'
+export { temporalTypeOf } from './codec/marks.ts'
+export { bytesOf, textOf } from './codec/text.ts'
 export { AccessError } from './remoting/clients/access.ts'
 export { type Facade, type FacadeRequest, JOB_OPTIONS, type RequestedJob } from './remoting/clients/exposure.ts'
 export { InternalError } from './remoting/clients/hidden-errors.ts'
@@ -69,6 +72,7 @@ export { within } from './system/time-limit.ts'
 
 export {
   assert,
+  FrameTooLargeError,
   isOverloaded,
   isRetryable,
   NoHandlersError,

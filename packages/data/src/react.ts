@@ -234,6 +234,7 @@ function fingerprintOf(value: unknown, depth: number): string {
   let parts: Iterable<unknown>
   if ('tell' in value && typeof value.tell === 'function' && 'id' in value) parts = [value.id]
   else if (value instanceof Date) parts = [value.getTime()]
+  else if ('toJSON' in value && typeof value.toJSON === 'function') parts = [value.toJSON()]
   else if (value instanceof ArrayBuffer) parts = new Uint8Array(value)
   else parts = Symbol.iterator in value ? (value as Iterable<unknown>) : Object.entries(value).flat()
   return `${Object.prototype.toString.call(value)}(${Array.from(parts, (part) => fingerprintOf(part, depth + 1))})`

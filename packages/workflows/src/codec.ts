@@ -1,19 +1,41 @@
-import { DataCodec, NotSerializableError } from '@troupe/core/internal'
+import { DataCodec, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
+import { KeyspaceLimitError } from '@troupe/data'
 
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
 
 /** The limit of a row and of a reply. The entities of this package have room for their own fields around such a value. */
 export const MAX_VALUE_BYTES: number = 15 * 1024 * 1024
 
-/** @param subject names the value in the error @throws {NotSerializableError} */
-export function encodeData(subject: string, value: unknown): Uint8Array {
+/**
+ * @param subject names the value in the error
+ * @param refusal makes the error for a value above `maxBytes`, from a sentence about its size
+ * @returns a view into a larger buffer
+ * @throws {NotSerializableError}
+ */
+export function encodeData(
+  subject: string,
+  value: unknown,
+  maxBytes: number,
+  refusal: (excess: string) => Error,
+): Uint8Array {
   try {
-    return codec.encode(value)
+    return codec.encode(value, maxBytes)
   } catch (error) {
+    if (error instanceof FrameTooLargeError) throw refusal(`${subject} has at least ${error.sizeBytes} bytes`)
     if (error instanceof NotSerializableError)
       error.message = error.message.replace(/^message "data"/, () => subject).replace(' and refs only', ' only')
     throw error
   }
+}
+
+/** Encodes the payload of a job. @returns a view into a larger buffer @throws {NotSerializableError | KeyspaceLimitError} */
+export function encodeJob(subject: string, value: unknown): Uint8Array {
+  return encodeData(subject, value, MAX_VALUE_BYTES, tooLargeJob)
+}
+
+function tooLargeJob(excess: string): Error {
+  const limit = 'at most 15 MiB is allowed, so store the data elsewhere and add its key'
+  return new KeyspaceLimitError('value', `${excess}; ${limit}`)
 }
 
 const MAX_SEARCHED_DEPTH = 8

@@ -44,7 +44,7 @@ const CHECKSUM_AT = 2
  * @throws {NotSerializableError | FrameTooLargeError}
  */
 export function encodePayload(payload: unknown, message: string, mostBytes: number): Uint8Array {
-  const bytes = encode(payload, message)
+  const bytes = encode(payload, message, undefined, mostBytes)
   // A character takes at most 3 bytes.
   const sizeBytes = bytes.length + 3 * message.length
   if (sizeBytes > mostBytes) throw new FrameTooLargeError(sizeBytes, mostBytes)

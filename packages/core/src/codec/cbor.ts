@@ -1,7 +1,7 @@
 import { addExtension, Encoder, type Options, Tag } from 'cbor-x'
 import { ClusterRef } from '../actor/cluster-ref.ts'
 import type { ActorRef, AnyRef } from '../actor/ref.ts'
-import { MalformedFrameError, toError } from '../errors.ts'
+import { FrameTooLargeError, MalformedFrameError, toError } from '../errors.ts'
 import { ownBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import { decodedObjects, fastDecode, NOT_DECODED } from './fast-decode.ts'
@@ -13,7 +13,7 @@ import {
   checkedNumbers,
   checkedObjects,
   checkWellFormed,
-  hasOddTexts,
+  hasOddParts,
   MAX_HASHED_NUMBERS,
   MAX_OBJECTS,
 } from './well-formed.ts'
@@ -53,49 +53,53 @@ export class Cbor implements RefForm {
    * Encodes one value. `itemOf` defines how objects arrive; -0 arrives as 0.
    *
    * @param message name of the message, for the error
+   * @param maxBytes the encoding stops as soon as it passes this size. Default: no limit
    * @throws {NotSerializableError} with the path to the part that has no CBOR form
+   * @throws {FrameTooLargeError}
    */
-  encode(value: unknown, message: string): Uint8Array {
-    const { bytes, start, end } = this.encodePart(value, message)
+  encode(value: unknown, message: string, maxBytes?: number): Uint8Array {
+    const { bytes, start, end } = this.encodePart(value, message, maxBytes)
     return bytes.subarray(start, end)
   }
 
   /**
    * Encodes one value without a view of its own: it is a part of larger bytes, which must not be changed.
    *
-   * @throws {NotSerializableError}
+   * @throws {NotSerializableError | FrameTooLargeError}
    */
-  encodePart(value: unknown, message: string): Encoded {
-    const encoded = fastEncode(value, this)
+  encodePart(value: unknown, message: string, maxBytes: number = Number.POSITIVE_INFINITY): Encoded {
+    const encoded = fastEncode(value, this, maxBytes)
     if (encoded === null) {
-      const bytes = this.encodeAny(value, message)
+      const bytes = this.encodeAny(value, message, maxBytes)
       return { bytes, start: 0, end: bytes.length }
     }
+    const sizeBytes = encoded.end - encoded.start
+    if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
     // Only a payload of as many bytes can have too many objects.
-    if (encoded.end - encoded.start > MAX_OBJECTS)
-      checkDecodable(encoded.bytes.subarray(encoded.start, encoded.end), message, false)
+    if (sizeBytes > MAX_OBJECTS) checkDecodable(encoded.bytes.subarray(encoded.start, encoded.end), message, false)
     return encoded
   }
 
   /**
-   * Encodes a value of any kind with cbor-x. That would lose halves of surrogate pairs, so texts with those take
+   * Encodes a value of any kind with cbor-x. That would lose marks and halves of surrogate pairs, so values with those take
    * another encoder.
    *
-   * @throws {NotSerializableError}
+   * @throws {NotSerializableError | FrameTooLargeError}
    */
-  encodeAny(value: unknown, message: string): Uint8Array {
-    const { content, hasHalves } = itemOf(value, message, (ref) => this.piecesOf(ref))
-    const bytes = hasHalves ? encodeItem(content) : encodeByLibrary(content)
+  encodeAny(value: unknown, message: string, maxBytes: number = Number.POSITIVE_INFINITY): Uint8Array {
+    const { content, isOdd } = itemOf(value, message, (ref) => this.piecesOf(ref), maxBytes)
+    const bytes = isOdd ? encodeItem(content) : encodeByLibrary(content)
+    if (bytes.length > maxBytes) throw new FrameTooLargeError(bytes.length, maxBytes)
     checkDecodable(bytes, message, false)
     return bytes
   }
 
-  /** Encodes one value, and calls `note` for each ref in it. @throws {NotSerializableError} */
-  encodePartNoting(value: unknown, message: string, note: NoteRef): Encoded {
+  /** Encodes one value, and calls `note` for each ref in it. @throws {NotSerializableError | FrameTooLargeError} */
+  encodePartNoting(value: unknown, message: string, note: NoteRef, maxBytes?: number): Encoded {
     const outer = this.#noteRef
     this.#noteRef = note
     try {
-      return this.encodePart(value, message)
+      return this.encodePart(value, message, maxBytes)
     } finally {
       this.#noteRef = outer
     }
@@ -131,7 +135,7 @@ export class Cbor implements RefForm {
   }
 
   /**
-   * Decodes a value of any kind with cbor-x. That would change some texts and keys, so values with those take another
+   * Decodes a value of any kind with cbor-x. That would miss marks, and change some texts and keys, so values with those take another
    * decoder.
    *
    * @throws {MalformedFrameError} with the reason
@@ -152,7 +156,7 @@ export class Cbor implements RefForm {
     Error.stackTraceLimit = 0
     try {
       const own = ownBytes(bytes)
-      return hasOddTexts() ? decode(own, (pieces) => this.refOf(pieces)) : decodeByLibrary(own, this)
+      return hasOddParts() ? decode(own, (pieces) => this.refOf(pieces)) : decodeByLibrary(own, this)
     } catch (thrown) {
       Error.stackTraceLimit = stackTraceLimit
       if (thrown instanceof MalformedFrameError) throw thrown
@@ -240,12 +244,13 @@ export class DataCodec {
   /**
    * Objects of classes come back as plain objects.
    *
+   * @param maxBytes the encoding stops as soon as it passes this size. Default: no limit
    * @returns a part of a larger buffer
    * @throws {NotSerializableError} with the path to the part that has no CBOR form
+   * @throws {FrameTooLargeError}
    */
-  encode(value: unknown): Uint8Array {
-    const { bytes, start, end } = this.#cbor.encodePart(value, 'data')
-    return bytes.subarray(start, end)
+  encode(value: unknown, maxBytes?: number): Uint8Array {
+    return this.#cbor.encode(value, 'data', maxBytes)
   }
 
   /** @throws {MalformedFrameError} for bytes that are not one well-formed, harmless value */
@@ -286,7 +291,7 @@ const options: Options & { useTag259ForMaps: boolean } = {
 }
 const library = new Encoder(options)
 
-/** Encodes an item of `itemOf`. Its texts must not have halves of surrogate pairs. */
+/** Encodes an item of `itemOf`. It must not be odd. */
 export function encodeByLibrary(item: unknown): Uint8Array {
   const { buffer, byteOffset, length } = library.encode(item)
   return new Uint8Array(buffer, byteOffset, length)

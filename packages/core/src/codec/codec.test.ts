@@ -109,7 +109,7 @@ slowTest('byte strings of all lengths are encoded as by the library, and keep no
     const frame = new Uint8Array(3 * encoded.length)
     frame.set(encoded, 5)
     const received = cbor.decode(frame.subarray(5, 5 + encoded.length), noRef) as typeof sent
-    t.deepEqual(received, { ...sent, bytes: [sent.bytes[0]!, new Uint8Array(length).fill(8)] as never })
+    t.deepEqual(received, sent)
     t.true(received.bytes.every(({ buffer }) => buffer.byteLength === encoded.length))
   }
   t.throws(() => cbor.decode(hex('82 41 01 42 01'), noRef), { instanceOf: MalformedFrameError })
@@ -183,7 +183,7 @@ test('an object with a toJSON arrives as its result', (t) => {
   const expected = { at: 'https://host/path', price: [{ cents: 250 }], version: { major: 1 }, literal: new Date(5) }
   t.deepEqual(there(sent), expected)
   t.deepEqual(there(new Map([['m', new Money()]])), new Map([['m', { cents: 250 }]]))
-  t.deepEqual(there(Buffer.from([1])), Uint8Array.of(1))
+  t.deepEqual(there(Buffer.from([1])), Buffer.of(1))
 })
 
 test('encode rejects an object without properties, with its path, if it is of the platform or its class has accessors', (t) => {
@@ -221,12 +221,13 @@ test('encode rejects an object without properties, with its path, if it is of th
     new Proxy({}, { get: () => 1 }),
     new Proxy(new Map(), {}),
     revoked.proxy,
+    new URLSearchParams('a=1'),
   ]
   for (const value of odd) {
     const error = t.throws(() => cbor.encode({ list: [0, value] }, 'm'), { instanceOf: NotSerializableError })
     t.is(error.path, 'payload.list[1]')
   }
-  t.deepEqual(there([new Ping(), Object.create(null), new URLSearchParams('a=1')]), [{}, {}, [['a', '1']]])
+  t.deepEqual(there([new Ping(), Object.create(null)]), [{}, {}])
   t.deepEqual(there([new Proxy({ a: { b: 1 } }, {}), new Proxy({}, {})]), [{ a: { b: 1 } }, {}])
 })
 
@@ -705,7 +706,7 @@ test('pages and nodes decode numbers of each length, and arrays and maps without
     ['fa47c35000', 100_000],
     ['1800', 0],
     ['1b0000000000000001', 1n],
-    ['9b000000000000000101', [1]],
+    ['9a0000000101', [1]],
     ['9f0102ff', [1, 2]],
     ['bf616101ff', { a: 1 }],
     ['a10102', { 1: 2 }],
@@ -833,7 +834,6 @@ const unusual = [
   new URL('https://host/path'),
   { toJSON: () => ({ a: 1, toJSON: () => 2 }) },
   Float32Array.of(1.5),
-  new ArrayBuffer(3),
   runInNewContext('({ at: new Date(5), tags: new Set([1]) })'),
 ]
 

@@ -1,4 +1,6 @@
+import { FrameTooLargeError } from '../errors.ts'
 import type { Cbor, NoteRef, RefParts } from './cbor.ts'
+import { MAX_MESSAGE_BYTES } from './well-formed.ts'
 
 /** One encoded value, as a part of larger bytes. Making a view of it would cost more than decoding it. */
 export interface Encoded {
@@ -23,6 +25,7 @@ export class SharedPayload<T = unknown> {
   /** Number of waiting messages with this payload. While there are any, it is in memory once. */
   waiting = 0
   #encoded: Encoded | null = null
+  #tooLarge: FrameTooLargeError | null = null
   readonly #refs: RefParts[] = []
 
   constructor(payload: T) {
@@ -42,11 +45,22 @@ export class SharedPayload<T = unknown> {
     }
   }
 
+  /** @throws {NotSerializableError | FrameTooLargeError} */
   encoded(cbor: Cbor, message: string, note: NoteRef | null): Encoded {
-    this.#encoded ??= cbor.encodePartNoting(this.payload, message, (parts) => this.#refs.push(parts))
+    this.#encoded ??= this.#encode(cbor, message)
     // Each receiver is given the refs in it.
     if (note !== null) for (const parts of this.#refs) note(parts)
     return this.#encoded
+  }
+
+  #encode(cbor: Cbor, message: string): Encoded {
+    if (this.#tooLarge !== null) throw this.#tooLarge
+    try {
+      return cbor.encodePartNoting(this.payload, message, (parts) => this.#refs.push(parts), MAX_MESSAGE_BYTES)
+    } catch (error) {
+      if (error instanceof FrameTooLargeError) this.#tooLarge = error
+      throw error
+    }
   }
 
   /** The payload in bytes of its own: some messages wait for long. */

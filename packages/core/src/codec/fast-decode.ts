@@ -13,6 +13,7 @@ import {
   SET_TAG,
 } from './forms.ts'
 import { cachedText, type KnownKey, keyChain, knownKey, MAX_CACHED } from './known-texts.ts'
+import { isMarked, valueOfMarked } from './marks.ts'
 import { isHashedNumber, MAX_BIGINT_BYTES, MAX_DEPTH, MAX_HASHED_NUMBERS, MAX_OBJECTS } from './well-formed.ts'
 
 /** Returned by {@link fastDecode} for a value that it does not decode. */
@@ -81,6 +82,7 @@ function read(depth: number): unknown {
   const info = first & 31
   if (info === 27) return readInteger64(major)
   const value = info < 24 ? info : readArgument(info)
+  if (info >= 24 && isMarked(first, value)) return readMarked(first, value, depth)
   switch (major) {
     case 0:
       return value
@@ -99,6 +101,20 @@ function read(depth: number): unknown {
       return isKnown && depth < MAX_DEPTH ? readTagged(value, depth + 1) : leave()
     default:
       return leave()
+  }
+}
+
+/** Reads tagged bytes or a value of `Temporal`. The other marks have 8 bytes. */
+function readMarked(first: number, argument: number, depth: number): unknown {
+  const isText = first >> 5 === 3
+  if (!isText && (depth >= MAX_DEPTH || ++objects > MAX_OBJECTS)) return leave()
+  const length = isText ? argument : readLength(2)
+  if (!isKnown) return undefined
+  const item = isText ? readText(length) : readBytes(length)
+  try {
+    return isKnown ? valueOfMarked(first, item) : undefined
+  } catch {
+    return leave()
   }
 }
 

@@ -1,15 +1,15 @@
 import { ActorRef } from '../actor/ref.ts'
+import { FrameTooLargeError } from '../errors.ts'
 import { Block, type NodeBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import {
-  answersAll,
   BIG_TAG,
   bytesOfBig,
   DATE_TAG,
   ERROR_TAG,
-  hidesState,
   kindOf,
   MAP_TAG,
+  piecesOfError,
   REF_TAG,
   REFUSED,
   type RefEncoder,
@@ -17,7 +17,9 @@ import {
   Tagged,
   viewItem,
 } from './forms.ts'
+import { answersAll, hidesState } from './hidden-state.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
+import { BYTES_TAG, isBuffer, Marked, markedArrayBuffer, markedTemporal } from './marks.ts'
 import { putHalves } from './text.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
@@ -45,8 +47,10 @@ let limit = -1
 let begun = 0
 /** Makes the content of refs. Null to encode no refs. */
 let refs: RefEncoder | null = null
-/** Whether the present value may move to another block. */
-let mayMove = false
+/** The present value may move to another block while it is at most this large. Negative if it may not move. */
+let maxBytes = 0
+/** The size that the present value had reached when it was given up; 0 until then. */
+let excessBytes = 0
 let busy = false
 /** A getter in the present value has encoded another one, or tried to. */
 let disturbed = false
@@ -59,15 +63,18 @@ let disturbed = false
 const RICH = 1
 /** A part was written in the plain form, and has another rich form. */
 const PLAIN_FORM = 2
-/** A text has half of a surrogate pair. */
-const HALVES = 4
-/** A number was written that `encodeAny` writes differently beside such a text. */
+/** The value has a marked item, or a text with half of a surrogate pair. */
+const ODD = 4
+/** A number was written that `encodeAny` writes differently beside an odd part. */
 const WIDE_NUMBER = 8
 /** The flags above, for the present value. */
 let traits = 0
 
 /** Returned instead of an offset for a value that is not encoded. */
 export const NOT_ENCODED = -1
+
+/** Ends the encoding of a value that is too large. It is made once, because each full frame throws it. */
+const GIVE_UP = new Error('the value does not fit')
 
 const utf8 = new TextEncoder()
 
@@ -79,16 +86,26 @@ const empty = {}
 /**
  * Encodes a value in one pass, without a copy. `itemOf` defines the form of each class.
  *
+ * @param limitBytes the work stops once the value is sure to exceed this size. The result may still be larger
  * @returns null for a value without a CBOR form, and for a few rare ones that need `Cbor.encodeAny`
+ * @throws {FrameTooLargeError}
  */
-export function fastEncode(value: unknown, form: RefEncoder | null = null): Encoded | null {
+export function fastEncode(
+  value: unknown,
+  form: RefEncoder | null = null,
+  limitBytes: number = Number.POSITIVE_INFINITY,
+): Encoded | null {
   if (isBusy() || everyObjectHasMore()) return null
   if (block !== own) use(own)
   refs = form
-  mayMove = true
+  maxBytes = limitBytes
   const end = encode(value, free)
   // Behind a long value a short one would keep the memory of both.
   free = end === NOT_ENCODED ? begun : end - begun > BLOCK_BYTES ? bytes.length : end
+  if (excessBytes > 0) {
+    free = bytes.length
+    throw new FrameTooLargeError(excessBytes, limitBytes)
+  }
   return end === NOT_ENCODED ? null : { bytes, start: begun, end }
 }
 
@@ -102,12 +119,9 @@ export function fastEncodeInto(target: Block, at: number, value: unknown, form: 
   if (isBusy() || everyObjectHasMore()) return NOT_ENCODED
   if (block !== target) use(target)
   refs = form
-  mayMove = false
+  maxBytes = -1
   const end = encode(value, at)
-  if (block === target) return disturbed ? NOT_ENCODED : end
-  // The value did not fit, and the caller has no use for it in another block.
-  free = 0
-  return NOT_ENCODED
+  return disturbed ? NOT_ENCODED : end
 }
 
 /** For tests: forgets a value that was cut off. */
@@ -125,14 +139,15 @@ function encode(value: unknown, at: number): number {
   busy = true
   disturbed = false
   begun = at
+  excessBytes = 0
   let end = NOT_ENCODED
   try {
     traits = 0
     end = write(value, at, 0)
     if (end !== NOT_ENCODED && has(RICH | PLAIN_FORM)) end = write(value, begun, 0)
-    if (has(HALVES | WIDE_NUMBER)) end = NOT_ENCODED
+    if (has(ODD | WIDE_NUMBER)) end = NOT_ENCODED
   } catch {
-    // A getter or `toJSON` threw. The slower encoder calls it again, and reports the error.
+    // The value is too large, or a getter or `toJSON` threw. The slower encoder calls that again, and reports the error.
     end = NOT_ENCODED
   }
   busy = false
@@ -158,18 +173,29 @@ function everyObjectHasMore(): boolean {
 }
 
 /**
- * Moves the present value to another block, with `needed` free bytes behind it. @returns the offset behind the value
+ * Moves the present value to another block, with `needed` free bytes behind it.
+ *
+ * @param leastBytes the part of `needed` that the value is sure to take
+ * @returns the offset behind the value
  */
-function grown(at: number, needed: number): number {
+function grown(at: number, needed: number, leastBytes = needed): number {
   const done = at - begun
+  if (done + leastBytes > maxBytes) giveUp(done + leastBytes)
   const sizeBytes = done + needed + SLACK
   // At least twice what is moved, so that a value of many parts moves a few times only.
   if (needed > MAX_BYTES && needed > done) own = new Block(sizeBytes + SLACK)
-  else own = new Block(sizeBytes <= BLOCK_BYTES / 2 ? BLOCK_BYTES : 2 * sizeBytes)
+  else if (sizeBytes <= BLOCK_BYTES / 2) own = new Block(BLOCK_BYTES)
+  // The end of the block is the next check of the size.
+  else own = new Block(Math.min(2 * sizeBytes, maxBytes + needed + 2 * SLACK))
   own.bytes.set(bytes.subarray(begun, at))
   use(own)
   begun = 0
   return done
+}
+
+function giveUp(sizeBytes: number): never {
+  excessBytes = sizeBytes
+  throw GIVE_UP
 }
 
 // Each function gets the offset to write at, and returns the one behind. That is twice as fast as keeping it in a
@@ -229,12 +255,14 @@ function writeObject(value: object, from: number, depth: number): number {
 /** @param isJson whether `toJSON` has returned this value: then its own is not called */
 function writeInstance(value: object, at: number, depth: number, isJson: boolean): number {
   if (value instanceof Date) return writeDate(value, at)
-  if (value instanceof Uint8Array) return writeBytes(value, at)
+  if (value instanceof Uint8Array) return writeBytes(value, isBuffer(value) ? writeHead(0xc0, BYTES_TAG, at) : at)
   if (value instanceof ActorRef)
     return refs === null ? NOT_ENCODED : writeTagged(REF_TAG, refs.piecesOf(value as ActorRef<never>), at, depth)
   traits |= RICH
   if (ArrayBuffer.isView(value)) {
+    if (maxBytes >= 0 && value.byteLength > maxBytes) giveUp(value.byteLength)
     const item = viewItem(value)
+    if (item instanceof Marked) return writeMarked(item, at, depth)
     return item instanceof Tagged ? writeTagged(item.tag, item.content, at, depth) : write(item, at, depth)
   }
   const kind = value instanceof Map ? 'Map' : value instanceof Set ? 'Set' : kindOf(value)
@@ -246,20 +274,22 @@ function writeInstance(value: object, at: number, depth: number, isJson: boolean
     case 'Map':
       return writeMap(value as Map<unknown, unknown>, writeHead(0xc0, MAP_TAG, at), depth + 1)
     case 'Error':
-      return writeTagged(ERROR_TAG, [(value as Error).name, (value as Error).message], at, depth)
+      return writeTagged(ERROR_TAG, piecesOfError(value as Error), at, depth)
     case 'ArrayBuffer':
-      return writeBytes(new Uint8Array(value as ArrayBuffer), at)
+      return writeMarked(markedArrayBuffer(value as ArrayBuffer), at, depth)
   }
   if (kind in REFUSED) return NOT_ENCODED
+  const temporal = markedTemporal(value)
+  if (temporal !== undefined) return writeMarked(temporal, at, depth)
   if (!isJson && hasToJson(value)) return writeJson(value, at, depth)
   // A value may be encoded twice, and an unknown iterable may be empty the second time.
   if (Symbol.iterator in value || Symbol.asyncIterator in value) return NOT_ENCODED
+  if (!isJson && hidesState(value)) return NOT_ENCODED
   const keys = Object.keys(value)
   return writeFields(value, isJson ? keys.filter((key) => key !== 'toJSON') : keys, at, depth)
 }
 
 function writeFields(value: object, keys: readonly string[], from: number, depth: number): number {
-  if (keys.length === 0 && hidesState(value)) return NOT_ENCODED
   let at = writeHead(0xa0, keys.length, from)
   for (const key of keys) {
     at = write(key, at, depth + 1)
@@ -286,6 +316,15 @@ function writeJson(value: HasToJson, at: number, depth: number): number {
 
 function writeTagged(tag: number, content: unknown, at: number, depth: number): number {
   return write(content, writeHead(0xc0, tag, at), depth + 1)
+}
+
+function writeMarked({ start, items }: Marked, from: number, depth: number): number {
+  traits |= ODD
+  let at = from + start.length > limit ? grown(from, start.length) : from
+  bytes.set(start, at)
+  at += start.length
+  for (let i = 0; i < items.length && at !== NOT_ENCODED; i++) at = write(items[i], at, depth + 1)
+  return at
 }
 
 function writeDate(date: Date, at: number): number {
@@ -324,7 +363,7 @@ function writeBigInteger(value: bigint, at: number): number {
 /** @returns {@link NOT_ENCODED} for a long one, if the value may not move */
 function writeBytes(value: Uint8Array, from: number): number {
   // An object that only inherits from the class has no bytes.
-  if (!ArrayBuffer.isView(value) || (value.length > MAX_BYTES && !mayMove)) return NOT_ENCODED
+  if (!ArrayBuffer.isView(value) || (value.length > MAX_BYTES && maxBytes < 0)) return NOT_ENCODED
   const { length } = value
   const at = from + length > limit ? grown(from, length) : from
   const start = writeHead(0x40, length, at)
@@ -421,13 +460,13 @@ function writeLongText(text: string, from: number): number {
   const { length } = text
   // A character takes at most 3 bytes.
   const most = 5 + 3 * length
-  const at = from + most > limit ? grown(from, most) : from
+  const at = from + most > limit ? grown(from, most, length) : from
   const guess = headLength(length)
   const start = at + guess
   const written =
     node === null ? utf8.encodeInto(text, bytes.subarray(start)).written : node.utf8Write(text, start, 3 * length)
   if (written !== length && !text.isWellFormed()) {
-    traits |= HALVES
+    traits |= ODD
     putHalves(text, bytes, start)
   }
   const needed = headLength(written)

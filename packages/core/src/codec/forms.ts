@@ -1,5 +1,15 @@
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
-import { NotSerializableError, toError } from '../errors.ts'
+import { FrameTooLargeError, NotSerializableError, toError } from '../errors.ts'
+import { describeHidden, hidesState, nameOf } from './hidden-state.ts'
+import {
+  BYTES_TAG,
+  isBuffer,
+  Marked,
+  markedArrayBuffer,
+  markedDataView,
+  markedFloats,
+  markedTemporal,
+} from './marks.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
 /** Makes the content of a ref's tag. */
@@ -35,7 +45,6 @@ export class Tagged {
 
 /** Typed arrays by the tag of their bytes, in little-endian order (RFC 8746, 2.1). */
 const TYPED_ARRAYS: Readonly<Record<number, { readonly name: string; new (bytes: ArrayBuffer): ArrayBufferView }>> = {
-  64: Uint8Array,
   68: Uint8ClampedArray,
   69: Uint16Array,
   70: Uint32Array,
@@ -65,28 +74,37 @@ export class Refusal extends Error {}
 
 /** A value in terms of CBOR. No code of its own runs when it is encoded. */
 export interface Item {
-  /** Made of primitives, `Uint8Array`, arrays, {@link Tagged}, and a `Map` for each object. */
+  /** Made of primitives, `Uint8Array`, arrays, {@link Tagged}, {@link Marked}, and a `Map` for each object. */
   readonly content: unknown
-  /** Whether a text in it has half of a surrogate pair. */
-  readonly hasHalves: boolean
+  /** Whether it has a part that cbor-x cannot write: a marked item, or a text with half of a surrogate pair. */
+  readonly isOdd: boolean
 }
 
 /**
  * Converts a value to an item. Calls `toJSON`, iterators and getters.
  *
  * @param message name of the message, for the error
+ * @param maxBytes the conversion stops once the item is sure to exceed this size
  * @throws {NotSerializableError} with the path to the part that has no CBOR form
+ * @throws {FrameTooLargeError}
  */
-export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['piecesOf']): Item {
+export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['piecesOf'], maxBytes: number): Item {
   /** The path to the present value: indexes, and texts for other steps. */
   const path: (number | string)[] = []
   /** The objects on that path. */
   const above: object[] = []
-  let halves = false
+  let isOdd = false
+  /** A lower bound of the item's size so far. */
+  let sizeBytes = 0
 
+  const count = (bytes: number): void => {
+    sizeBytes += bytes
+    if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
+  }
   const visit = (value: unknown, depth: number): unknown => {
+    count(leastBytesOf(value))
     if (depth > MAX_DEPTH) throw new Refusal(`nested deeper than ${MAX_DEPTH}`)
-    if (typeof value === 'string') halves ||= !value.isWellFormed()
+    if (typeof value === 'string') isOdd ||= !value.isWellFormed()
     if (typeof value === 'function' || typeof value === 'symbol') throw new Refusal(`a ${typeof value}`)
     // One more bit, for the sign.
     if (typeof value === 'bigint' && BigInt.asIntN(8 * MAX_BIGINT_BYTES + 1, value) !== value)
@@ -96,6 +114,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     above.push(value)
     const content = visitObject(value, depth)
     above.pop()
+    isOdd ||= content instanceof Marked
     return content
   }
   const step = (to: number | string, inner: unknown, depth: number): unknown => {
@@ -123,18 +142,20 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
       const isSaying = typeof json === 'object' && json !== null && 'toJSON' in json
       return isSaying ? visitObject(json, depth, true) : visit(json, depth)
     }
-    if (!isPlain && Symbol.iterator in value) return visit([...(value as Iterable<unknown>)], depth)
-    if (!isPlain && Symbol.asyncIterator in value) throw new Refusal('a stream')
+    const isIterable = !isPlain && Symbol.iterator in value
+    if (!isPlain && !isIterable && Symbol.asyncIterator in value) throw new Refusal('a stream')
+    // The state of an iterator is its items.
+    if (!isJson && !(isIterable && 'next' in value) && hidesState(value))
+      throw new Refusal(`${describeHidden(value)} (add toJSON)`)
+    if (isIterable) return Array.from(value as Iterable<unknown>, (item, i) => step(i, item, depth + 1))
     const fields = new Map<string, unknown>()
     for (const key of Object.keys(value)) {
       // JSON leaves functions out, and a copy made by `toJSON` may have this one.
       if (isJson && key === 'toJSON') continue
       path.push(`.${key}`)
-      halves ||= !key.isWellFormed()
-      fields.set(key, visit(value[key as keyof typeof value], depth + 1))
+      fields.set(visit(key, depth) as string, visit(value[key as keyof typeof value], depth + 1))
       path.pop()
     }
-    if (fields.size === 0 && hidesState(value)) throw new Refusal('an object without own properties (add toJSON)')
     return fields
   }
   /** @returns undefined for an object without a special form */
@@ -145,8 +166,8 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     const refusal = REFUSED[kind]
     if (refusal !== undefined) throw new Refusal(refusal)
     if (kind === 'Date') return tagged(DATE_TAG, (value as Date).getTime() / 1000, depth)
-    if (kind === 'Error') return tagged(ERROR_TAG, [(value as Error).name, (value as Error).message], depth)
-    if (kind === 'ArrayBuffer') return new Uint8Array(value as ArrayBuffer)
+    if (kind === 'Error') return tagged(ERROR_TAG, piecesOfError(value as Error), depth)
+    if (kind === 'ArrayBuffer') return markedArrayBuffer(value as ArrayBuffer)
     if (kind === 'Set') {
       const items = [...(value as Set<unknown>)]
       return new Tagged(
@@ -154,7 +175,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
         items.map((item) => step('.values()', item, depth + 2)),
       )
     }
-    if (kind !== 'Map') return undefined
+    if (kind !== 'Map') return markedTemporal(value)
     const entries = new Map<unknown, unknown>()
     for (const [key, inner] of [...(value as Map<unknown, unknown>)])
       entries.set(step('.keys()', key, depth + 2), step(`.get(${Object(key) === key ? '…' : key})`, inner, depth + 2))
@@ -162,8 +183,9 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
   }
 
   try {
-    return { content: visit(value, 0), hasHalves: halves }
+    return { content: visit(value, 0), isOdd }
   } catch (thrown) {
+    if (sizeBytes > maxBytes) throw thrown
     const error = toError(thrown)
     const steps = path.map((step) => (typeof step === 'number' ? `[${step}]` : step))
     const why = error instanceof Refusal ? error.message : `unreadable: ${error.message}`
@@ -171,13 +193,22 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
   }
 }
 
+function leastBytesOf(value: unknown): number {
+  if (typeof value === 'string') return 1 + value.length
+  if (typeof value === 'number') return Number.isInteger(value) ? 1 : 9
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer ? 1 + value.byteLength : 1
+}
+
 export function viewItem(view: ArrayBufferView): unknown {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
   // The name is the same in each realm. A Buffer is a `Uint8Array`.
   const name = (view as Uint8Array)[Symbol.toStringTag] as string
-  if (name === 'Uint8Array' || name === 'DataView') return bytes
+  if (name === 'Uint8Array') return isBuffer(view as Uint8Array) ? new Tagged(BYTES_TAG, bytes) : bytes
+  if (name === 'DataView') return markedDataView(bytes)
+  if (name === 'Float16Array') return markedFloats(view as Float16Array)
   const tag = Object.keys(TYPED_ARRAYS).find((each) => TYPED_ARRAYS[Number(each)]!.name === name)
-  return tag === undefined ? [...(view as Uint8Array)] : new Tagged(Number(tag), bytes)
+  if (tag === undefined) throw new Refusal(`a ${name}`)
+  return new Tagged(Number(tag), bytes)
 }
 
 /**
@@ -185,32 +216,6 @@ export function viewItem(view: ArrayBufferView): unknown {
  */
 export function kindOf(value: object): string {
   return CLASSES.find((each) => value instanceof each)?.name ?? (value instanceof Object ? '' : nameOf(value))
-}
-
-/** The name of a class of the platform; `Object` for others. */
-function nameOf(value: object): string {
-  return Object.prototype.toString.call(value).slice('[object '.length, -1)
-}
-
-/**
- * Whether an object without properties has hidden state, and would arrive as `{}`. That holds for objects of the
- * platform, and for classes with accessors. An instance of an empty class may be a message by itself.
- */
-export function hidesState(value: object): boolean {
-  if (nameOf(value) !== 'Object' || answersAll(value)) return true
-  // The last prototype is `Object.prototype` of some realm.
-  for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) {
-    const members = Object.values(Object.getOwnPropertyDescriptors(above))
-    if (Object.getPrototypeOf(above) !== null && members.some(({ get }) => get !== undefined)) return true
-  }
-  return false
-}
-
-const NOBODYS = Symbol('a property that no object has')
-
-/** Whether an object is a proxy that returns a value for any property. */
-export function answersAll(value: object): boolean {
-  return (value as { readonly [NOBODYS]?: unknown })[NOBODYS] !== undefined
 }
 
 /** The typed array of a tag and its bytes. Null if they do not fit. */
@@ -237,10 +242,20 @@ export function dateOf(seconds: unknown): Date {
   return new Date(whole * 1000 + Math.round((number - whole) * 1000))
 }
 
-/** Makes an error of a name and a message. */
+/** The content of an error's tag. 0.5.0 ignores the code. */
+export function piecesOfError(error: Error): readonly unknown[] {
+  const { name, message, code } = error as Error & { readonly code?: unknown }
+  return isCode(code) ? [name, message, code] : [name, message]
+}
+
+function isCode(code: unknown): boolean {
+  return typeof code === 'string' || typeof code === 'number'
+}
+
+/** Makes an error of the content of its tag. */
 export function errorOf(pieces: unknown): Error {
-  const [name, message] = Array.isArray(pieces) ? pieces : []
+  const [name, message, code] = Array.isArray(pieces) ? pieces : []
   const error = new Error(String(message))
   if (typeof name === 'string') error.name = name
-  return error
+  return isCode(code) ? Object.assign(error, { code }) : error
 }

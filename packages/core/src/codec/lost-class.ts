@@ -1,4 +1,5 @@
 import { ActorRef } from '../actor/ref.ts'
+import { temporalTypeOf } from './marks.ts'
 
 /** The name of a class whose instance in a value would be decoded as another kind of object; null if there is none. */
 export function lostClassIn(value: unknown): string | null {
@@ -18,8 +19,8 @@ export function lostClassIn(value: unknown): string | null {
     }
     return null
   }
-  if (value instanceof ActorRef || value instanceof Error) return null
+  if (value instanceof ActorRef || value instanceof Error || temporalTypeOf(value) !== undefined) return null
   const name = value.constructor?.name ?? 'without a name'
   // Classes of another realm have other prototypes, and the same names.
-  return /^(Object|Array|Map|Set|Date|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
+  return /^(Object|Array|Map|Set|Date|(Array)?Buffer|DataView|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
 }

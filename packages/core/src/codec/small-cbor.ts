@@ -15,6 +15,7 @@ import {
   SET_TAG,
   Tagged,
 } from './forms.ts'
+import { BYTES_TAG, isMarked, Marked, valueOfMarked } from './marks.ts'
 import { bytesOf, textOf } from './text.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
@@ -23,17 +24,20 @@ import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
  *
  * @param message name of the message, for the error
  * @param piecesOf makes the content of a ref's tag
+ * @param maxBytes the work stops once the value is sure to exceed this size. The result may still be larger
  * @throws {NotSerializableError} with the path to the part that has no CBOR form
+ * @throws {FrameTooLargeError}
  */
 export function encode(
   value: unknown,
   message: string,
   piecesOf: (ref: ActorRef<never>) => readonly unknown[] = (ref) => ref.toWire(),
+  maxBytes: number = Number.POSITIVE_INFINITY,
 ): Uint8Array {
-  return encodeItem(itemOf(value, message, piecesOf).content)
+  return encodeItem(itemOf(value, message, piecesOf, maxBytes).content)
 }
 
-/** Encodes an item of `itemOf`. Nodes use it for texts that cbor-x cannot write. */
+/** Encodes an item of `itemOf`. Nodes use it for items that cbor-x cannot write. */
 export function encodeItem(item: unknown): Uint8Array {
   let bytes = new Uint8Array(256)
   let at = 0
@@ -73,6 +77,9 @@ export function encodeItem(item: unknown): Uint8Array {
     } else if (item instanceof Tagged) {
       head(0xc0, item.tag)
       write(item.content)
+    } else if (item instanceof Marked) {
+      put(item.start)
+      item.items.forEach(write)
     } else if (item instanceof Uint8Array) run(0x40, item)
     else if (Array.isArray(item)) {
       head(0x80, item.length)
@@ -138,6 +145,7 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
     if (tag === SET_TAG) return new Set(value as Iterable<unknown>)
     if (!ArrayBuffer.isView(value)) throw new TypeError(`tag ${tag}`)
     const run = value as Uint8Array
+    if (tag === BYTES_TAG) return run
     const isBig = tag === BIG_TAG || tag === BIG_TAG + 1
     const array = isBig ? null : arrayOf(tag, run)
     if (array !== null) return array
@@ -154,36 +162,32 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
     if (info < 20 || info > 23) throw new TypeError(`byte ${view.getUint8(at - 1)}`)
     return [false, true, null, undefined][info - 20]
   }
+  /** Reads what follows the head of a string, an array, a map or a tag. */
+  const content = (major: number, length: number, depth: number): unknown => {
+    if (major === 2) return run(length)
+    if (major === 3) return textOf(run(length))
+    // Makes each key an own property, also `__proto__`.
+    if (major === 5) return Object.fromEntries(entries(length, depth))
+    if (major === 6) return tagged(length, depth)
+    const items: unknown[] = []
+    while (hasMore(length, items.length)) items.push(read(depth))
+    return items
+  }
 
   const read = (depth: number): unknown => {
     if (depth > MAX_DEPTH) throw new RangeError(`nested deeper than ${MAX_DEPTH}`)
     const first = view.getUint8(at++)
     const info = first & 31
-    switch (first >> 5) {
-      case 0:
-        return argument(info)
-      case 1: {
-        const value = argument(info)
-        return typeof value === 'bigint' ? -1n - value : -1 - value
-      }
-      case 2:
-        return run(lengthOf(info))
-      case 3:
-        return textOf(run(lengthOf(info)))
-      case 4: {
-        const length = lengthOf(info)
-        const items: unknown[] = []
-        while (hasMore(length, items.length)) items.push(read(depth + 1))
-        return items
-      }
-      case 5:
-        // Makes each key an own property, also `__proto__`.
-        return Object.fromEntries(entries(lengthOf(info), depth + 1))
-      case 6:
-        return tagged(lengthOf(info), depth + 1)
-      default:
-        return simple(info)
+    const major = first >> 5
+    if (major === 7) return simple(info)
+    if (major === 0) return argument(info)
+    if (major === 1) {
+      const value = argument(info)
+      return typeof value === 'bigint' ? -1n - value : -1 - value
     }
+    const length = lengthOf(info)
+    const item = content(major, length, depth + 1)
+    return isMarked(first, length) ? valueOfMarked(first, item) : item
   }
   try {
     const value = read(0)

@@ -1,5 +1,8 @@
 import { MalformedFrameError, NotSerializableError } from '../errors.ts'
+import { isMarked } from './marks.ts'
 
+/** Maximum size of an encoded message, in bytes. */
+export const MAX_MESSAGE_BYTES: number = 16_777_216
 /** Maximum depth of a value. A deeper one could overflow the stack of the decoder. */
 export const MAX_DEPTH: number = 64
 /** Maximum size of a big integer, in bytes. Decoding time grows with its square: 64 KiB take 0.5 s. */
@@ -21,7 +24,7 @@ export const MAX_HASHED_NUMBERS: number = 4_096
 /** Counted in the item that was checked last. */
 let objects = 0
 let hashedNumbers = 0
-let oddTexts = false
+let isOdd = false
 /**
  * Whether the item has the first byte of half a surrogate pair. Finding that out for all texts at once is much faster.
  */
@@ -90,9 +93,9 @@ export function checkedNumbers(): number {
   return hashedNumbers
 }
 
-/** Whether cbor-x might change a text in the item that was checked last. */
-export function hasOddTexts(): boolean {
-  return oddTexts
+/** Whether cbor-x might change a text or miss a mark in the item that was checked last. */
+export function hasOddParts(): boolean {
+  return isOdd
 }
 
 /**
@@ -104,7 +107,7 @@ export function hasOddTexts(): boolean {
 export function skipItem(bytes: Uint8Array, at: number, depth: number): number {
   objects = 0
   hashedNumbers = 0
-  oddTexts = false
+  isOdd = false
   return skip(bytes, at, depth, null)
 }
 
@@ -121,9 +124,10 @@ function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY
   if (major <= 1 || major === 7) return afterHead
   if (major !== 3) countObject()
   const value = argument(bytes, at, info)
+  isOdd ||= isMarked(bytes[at]!, value)
   if (major <= 3) {
     const end = within(bytes, afterHead, value)
-    if (major === 3) oddTexts ||= isOddText(bytes, afterHead, end)
+    if (major === 3) isOdd ||= isOddText(bytes, afterHead, end)
     return end
   }
   if (major === 6) {

@@ -49,7 +49,7 @@ export { mustBeAwaited } from '../system/awaited.ts'
 export { remoteIdOf } from '../actor/ref.ts'
 export { memoryDeliveryLog } from '../cluster/delivery/log.ts'
 export { type MemoryLease, memoryLease } from '../cluster/split-brain/lease.ts'
-export { FrameTooLargeError, StaleContextError } from '../errors.ts'
+export { StaleContextError } from '../errors.ts'
 
 // For strategies
 

@@ -53,9 +53,9 @@ export class Carrier {
     return this.#system.unawaited
   }
 
-  /** Encodes a payload with any refs. @returns a part of a larger buffer @throws {NotSerializableError} */
-  encode(value: unknown, message: string): Uint8Array {
-    return this.#system.cbor.encode(value, message)
+  /** Encodes a payload with any refs. @returns a part of a larger buffer @throws {NotSerializableError | FrameTooLargeError} */
+  encode(value: unknown, message: string, maxBytes: number): Uint8Array {
+    return this.#system.cbor.encode(value, message, maxBytes)
   }
 
   decode(bytes: Uint8Array): unknown {

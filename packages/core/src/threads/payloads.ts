@@ -1,6 +1,10 @@
 import { types } from 'node:util'
 import { isMarkedAsUntransferable, MessagePort } from 'node:worker_threads'
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
+import { piecesOfError } from '../codec/forms.ts'
+import { describeHidden, hidesState } from '../codec/hidden-state.ts'
+import { temporalTypeOf } from '../codec/marks.ts'
+import { decode, encode } from '../codec/small-cbor.ts'
 import { InvalidOptionError } from '../errors.ts'
 
 /** A buffer or a `MessagePort`. The port is described by its shape, so that the types of Node and of the DOM both fit. */
@@ -10,8 +14,8 @@ export type Moved = readonly (ArrayBuffer | MessagePort)[]
 
 const NONE: readonly never[] = []
 const marked = /* @__PURE__ */ new WeakMap<object, Moved>()
-/** The results of `snapshot`, each with the refs in it. */
-const snapshots = /* @__PURE__ */ new WeakMap<object, readonly AnyRef[]>()
+/** The results of `snapshot`. A plain one has only plain objects, arrays and primitives. */
+const snapshots = /* @__PURE__ */ new WeakMap<object, 'plain' | 'rich'>()
 
 /**
  * Marks a payload or a reply, so that its buffers are moved to the other thread instead of copied. They are empty on this side
@@ -69,17 +73,18 @@ export function snapshot(value: unknown): unknown {
   if (!isObject(value) || snapshots.has(value) || value instanceof ActorRef) return value
   const plain = isMarked(value) ? null : plainCopy(value, new Map(), MAX_PLAIN_DEPTH)
   if (plain !== null) {
-    snapshots.set(plain, NONE)
+    snapshots.set(plain, 'plain')
     return plain
   }
   const refs: AnyRef[] = []
   const parcel = pack(value, (ref) => ({ index: refs.push(ref) - 1 }))
   const moved = movedWith(value) ?? NONE
   const [cloned, movedOn] = structuredClone([parcel, moved] as const, { transfer: [...moved] })
-  const copy = unpack(cloned, ({ index }) => refs[index]!) as object
+  const copy = unpack(cloned, ({ index }) => refs[index]!)
+  if (!isObject(copy)) return copy
   restoreClasses(copy, value)
   if (movedOn.length > 0) marked.set(copy, movedOn)
-  snapshots.set(copy, refs)
+  snapshots.set(copy, 'rich')
   return copy
 }
 
@@ -101,19 +106,9 @@ function restoreClasses(clone: object, value: object): void {
       if (isObject(part) && isObject(source)) originals.set(part, source)
     }
     const prototype = Object.getPrototypeOf(original)
-    if (prototype !== Object.getPrototypeOf(copy))
-      Object.setPrototypeOf(copy, isPlain(copy) && !Array.isArray(copy) ? delegateTo(original) : prototype)
+    const isConverted = isPlain(copy) && !Array.isArray(original) && hidesState(original)
+    if (prototype !== Object.getPrototypeOf(copy) && !isConverted) Object.setPrototypeOf(copy, prototype)
   }
-}
-
-/** Returns a prototype whose methods and getters run on `original`, because a clone lacks its private fields. */
-function delegateTo(original: object): object {
-  return new Proxy(Object.create(Object.getPrototypeOf(original)), {
-    get(_, key) {
-      const member: unknown = Reflect.get(original, key)
-      return typeof member === 'function' && key !== 'constructor' ? member.bind(original) : member
-    },
-  })
 }
 
 const MAX_PLAIN_DEPTH = 64
@@ -143,25 +138,66 @@ function plainCopy(value: object, copies: Map<object, object>, depthLeft: number
 
 type Primitive = string | number | bigint | boolean | null | undefined
 
-/** A value in which addresses stand for refs. A structured clone keeps the identity of objects, so the list identifies them. */
-export type Parcel<Address> = Primitive | readonly [value: unknown, ...addresses: Address[]]
+/** A value in which addresses stand for refs. A structured clone keeps the identity of objects, so the lists identify its parts. */
+export type Parcel<Address> = Primitive | readonly [value: unknown, repairs?: Repairs<Address>]
 
+/** What the receiver needs to restore the parts that a structured clone changes. */
+interface Repairs<Address> {
+  readonly addresses: readonly Address[]
+  readonly buffers: readonly object[]
+  /** Each stands for the part that it encodes as CBOR. */
+  readonly encoded: readonly Uint8Array[]
+  readonly errors: readonly (readonly [error: Error, name: string, code: unknown])[]
+}
+
+/** @throws if the value has an instance with hidden state */
 export function pack<Address extends object>(value: unknown, addressOf: (ref: AnyRef) => Address): Parcel<Address> {
   if (!isObject(value)) return value as Primitive
-  const known = snapshots.get(value)
-  const { refs, views } = known === undefined ? contentsOf(value) : { refs: known, views: NONE }
-  if (refs.length + views.length === 0) return [value]
-  const addresses = new Map(refs.map((ref) => [ref, addressOf(ref)]))
-  const replacements = new Map<object, unknown>(addresses)
+  if (snapshots.get(value) === 'plain') return [value]
+  const { refs, views, buffers, opaque, errors } = contentsOf(value)
+  if (refs.length + views.length + buffers.length + opaque.length + errors.length === 0) return [value]
+  const replacements = new Map<object, unknown>()
+  for (const ref of refs) replacements.set(ref, addressOf(ref))
   for (const view of views) replacements.set(view, withOwnBuffer(view))
-  return [replaced(value, replacements), ...addresses.values()]
+  for (const part of opaque) replacements.set(part, encodedPart(part))
+  const sent = replacements.size === 0 ? value : replaced(value, replacements)
+  const sentFor = <T>(part: object): T => (replacements.get(part) ?? part) as T
+  const repairs: Repairs<Address> = {
+    addresses: refs.map(sentFor<Address>),
+    buffers: buffers.map(sentFor<object>),
+    encoded: opaque.map(sentFor<Uint8Array>),
+    errors: errors.map((error) => [sentFor(error), error.name, piecesOfError(error)[2]]),
+  }
+  return [sent, repairs]
 }
 
 export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (address: Address) => AnyRef): unknown {
   if (!isObject(parcel)) return parcel
-  if (parcel.length === 1) return parcel[0]
-  const [value, ...addresses] = parcel
-  return replaced(value, new Map(addresses.map((address) => [address, refTo(address)])))
+  const [value, repairs] = parcel
+  if (repairs === undefined) return value
+  for (const buffer of repairs.buffers) Object.setPrototypeOf(buffer, Buffer.prototype)
+  for (const [error, name, code] of repairs.errors) restoreError(error, name, code)
+  const replacements = new Map<object, unknown>()
+  for (const address of repairs.addresses) replacements.set(address, refTo(address))
+  for (const bytes of repairs.encoded) replacements.set(bytes, decode(bytes, refuseRef))
+  return replacements.size === 0 ? value : replaced(value, replacements)
+}
+
+/** A clone has the name of its built-in class, and no code. That of a `DOMException` has both, as getters. */
+function restoreError(error: Error, name: string, code: unknown): void {
+  if (error.name !== name) error.name = name
+  if (code !== undefined && !('code' in error)) Object.assign(error, { code })
+}
+
+/** A value of `Temporal` arrives whole, and another instance as the result of its `toJSON`. */
+function encodedPart(part: object): Uint8Array {
+  if (!('toJSON' in part))
+    throw new DOMException(`${describeHidden(part)} could not be cloned; add toJSON`, 'DataCloneError')
+  return encode(part, 'toJSON', refuseRef).slice()
+}
+
+function refuseRef(): never {
+  throw new TypeError('toJSON has returned a ref')
 }
 
 /** The parts of a value that must not be cloned as they are. */
@@ -169,16 +205,25 @@ interface Contents {
   readonly refs: readonly AnyRef[]
   /** A clone of these would carry the rest of their buffers. For a small Buffer that is Node's pool, with the bytes of other Buffers. */
   readonly views: readonly ArrayBufferView[]
+  readonly buffers: readonly Buffer[]
+  /** Instances whose state a clone lacks. */
+  readonly opaque: readonly object[]
+  readonly errors: readonly Error[]
 }
 
 function contentsOf(value: object): Contents {
   const refs: AnyRef[] = []
   const views: ArrayBufferView[] = []
+  const opaque: object[] = []
+  const errors: Error[] = []
   const found = new Set([value])
   for (const one of found) {
-    if (!isPlain(one) && one instanceof ActorRef) refs.push(one)
-    else if (ArrayBuffer.isView(one)) views.push(one)
+    const isInstance = !isPlain(one)
+    if (isInstance && one instanceof ActorRef) refs.push(one)
+    else if (isInstance && ArrayBuffer.isView(one)) views.push(one)
+    else if (isInstance && isLostInClone(one)) opaque.push(one)
     else for (const part of partsOf(one)) if (isObject(part)) found.add(part)
+    if (isInstance && Error.isError(one)) errors.push(one)
   }
   const partial = [...Map.groupBy(views, ({ buffer }) => buffer)].flatMap(([buffer, parts]) => {
     if (!types.isArrayBuffer(buffer) || found.has(buffer) || marked.get(value)?.includes(buffer)) return []
@@ -186,7 +231,20 @@ function contentsOf(value: object): Contents {
     const viewedBytes = parts.reduce((sum, { byteLength }) => sum + byteLength, 0)
     return viewedBytes >= buffer.byteLength && !isMarkedAsUntransferable(buffer) ? [] : parts
   })
-  return { refs, views: partial }
+  return { refs, views: partial, buffers: views.filter((view) => Buffer.isBuffer(view)), opaque, errors }
+}
+
+/** Whether the clones of a class with hidden state are plain objects, by prototype. */
+const clonedAsPlain = /* @__PURE__ */ new WeakMap<object, boolean>()
+
+/** @throws for a class of the platform that cannot be cloned */
+function isLostInClone(value: object): boolean {
+  if (types.isMap(value) || types.isSet(value) || Error.isError(value) || isMovable(value)) return false
+  if (temporalTypeOf(value) !== undefined) return true
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (prototype === null || !hidesState(value)) return false
+  // Only a trial shows which classes of the platform keep their state, as `Blob` and `KeyObject` do.
+  return clonedAsPlain.getOrInsertComputed(prototype, () => isPlain(structuredClone(value)))
 }
 
 function withOwnBuffer(view: ArrayBufferView): ArrayBufferView {
@@ -223,8 +281,9 @@ function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
   const isOpaque = !isPlain(value) && !Object.values(partsOf(value)).some(isObject)
   if (isOpaque) return value
   if (Error.isError(value)) {
-    // A clone of an error has only these four fields.
-    const copy = Object.assign(new Error(value.message, { cause: null }), { name: value.name, stack: value.stack })
+    // An error arrives with only these fields.
+    const copy = Object.assign(new Error(value.message, { cause: null }), { stack: value.stack })
+    restoreError(copy, value.name, piecesOfError(value)[2])
     replacements.set(value, copy)
     copy.cause = replaced(value.cause, replacements)
     return copy

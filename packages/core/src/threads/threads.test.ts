@@ -134,7 +134,7 @@ for (const place of ['in a thread', 'on virtual time']) {
     counter.n = 100
     t.deepEqual(await Promise.all([...bumps, ref.ask('seen')]), [1, 1, [{ n: 0 }, { n: 0 }]])
     t.deepEqual(Object.keys(await ref.ask('echo', Object.assign(Array(1), { named: 1 }))), ['named'])
-    t.deepEqual(await ref.ask('buffer'), Uint8Array.of(97))
+    t.deepEqual(await ref.ask('buffer'), Buffer.of(97))
 
     const bytes = transfer(new Uint8Array(8))
     const [first, second] = [ref.ask('increment', bytes), t.throwsAsync(ref.ask('increment', bytes))]

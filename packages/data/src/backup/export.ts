@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec, temporalTypeOf } from '@troupe/core/internal'
 import { entityAt } from '../entities/format/region-protocol.ts'
 import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/format/row-keys.ts'
@@ -158,6 +158,9 @@ function jsonOf(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(jsonOf)
   if (value instanceof Uint8Array) return { $bytes: value.toBase64() }
+  if (value instanceof ArrayBuffer) return jsonOf(new Uint8Array(value))
+  if (value instanceof DataView) return jsonOf(value.buffer)
+  if (temporalTypeOf(value) !== undefined) return String(value)
   if (ArrayBuffer.isView(value)) return { [`$${value.constructor.name}`]: Array.from(value as Int8Array, jsonOf) }
   if (value instanceof Date) return { $date: value.toJSON() }
   if (value instanceof Map) return { $map: jsonOf([...value]) }

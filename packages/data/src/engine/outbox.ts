@@ -3,7 +3,15 @@
  * committed. The write that saves the effects of a call also deletes the call, so no outage is long enough to repeat it.
  */
 import { InvalidOptionError, type MessageName, type Payload, type Protocol } from '@troupe/core'
-import { checkOptions, DataCodec, is, type OptionCheck, refuseWorkOptions, requireOptions } from '@troupe/core/internal'
+import {
+  checkOptions,
+  DataCodec,
+  FrameTooLargeError,
+  is,
+  type OptionCheck,
+  refuseWorkOptions,
+  requireOptions,
+} from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
 
@@ -168,10 +176,13 @@ export class Outbox {
 }
 
 function encoded(payload: unknown): Uint8Array {
-  const bytes = codec.encode(payload)
-  if (bytes.length <= MAX_VALUE_BYTES) return new Uint8Array(bytes)
-  const limit = 'at most 15 MiB is allowed, so store the data elsewhere and pass its key'
-  throw new KeyspaceLimitError('value', `a payload has ${bytes.length} bytes; ${limit}`)
+  try {
+    return codec.encode(payload, MAX_VALUE_BYTES).slice()
+  } catch (error) {
+    if (!(error instanceof FrameTooLargeError)) throw error
+    const limit = 'at most 15 MiB is allowed, so store the data elsewhere and pass its key'
+    throw new KeyspaceLimitError('value', `a payload has at least ${error.sizeBytes} bytes; ${limit}`)
+  }
 }
 
 /** @throws if the payload is malformed, or could not be sent to another node */

@@ -1,4 +1,5 @@
 import { type DataCodec, InvalidOptionError } from '@troupe/core'
+import { FrameTooLargeError } from '@troupe/core/internal'
 import { KeyspaceLimitError } from './errors.ts'
 
 export const MIB: number = 1024 * 1024
@@ -56,13 +57,15 @@ export function encodedValue(
   { key, value }: { readonly key: string; readonly value: unknown },
   spare = 0,
 ): Uint8Array {
-  const bytes = codec.encode(value)
-  if (bytes.length > MAX_VALUE_BYTES + spare)
+  try {
+    return codec.encode(value, MAX_VALUE_BYTES + spare)
+  } catch (error) {
+    if (!(error instanceof FrameTooLargeError)) throw error
     throw new KeyspaceLimitError(
       'value',
-      `the value of "${key}" is too large (${bytes.length} bytes); at most 15 MiB is allowed, so split the value across several keys`,
+      `the value of "${key}" is too large (at least ${error.sizeBytes} bytes); at most 15 MiB is allowed, so split the value across several keys`,
     )
-  return bytes
+  }
 }
 
 /**

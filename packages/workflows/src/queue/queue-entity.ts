@@ -1,7 +1,7 @@
 import { type Handlers, protocol } from '@troupe/core'
 import { requireOptions } from '@troupe/core/internal'
 import { type Entity, type EntityRef, entity, finishing } from '@troupe/data'
-import { encodeData } from '../codec.ts'
+import { encodeJob } from '../codec.ts'
 import { isText } from '../options.ts'
 import { scheduleHandlers } from '../schedule.ts'
 import {
@@ -45,7 +45,7 @@ const CALLS: NonNullable<Entity<QueueMessages>['calls']> = {
     // The database has counted code points.
     requireOptions('add', { id, group: group ?? undefined }, { id: isText(128) }, { group: isText(120) })
     const payload: NewJob = {
-      ...{ id, isNamed, group, priority, payload: new Uint8Array(encodeData('the job', value)) },
+      ...{ id, isNamed, group, priority, payload: new Uint8Array(encodeJob('the job', value)) },
       ...(atMs === null ? { delayMs: 0 } : { atMs, delayMs: Math.max(0, atMs - wallMs) }),
       ...(attempts !== null && { retries: { attempts } }),
       ...(replaces && { replaces }),

@@ -18,10 +18,10 @@ import {
   requireOptions,
   statusParts,
 } from '@troupe/core/internal'
-import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { type Entities, type EntitiesOptions, type EntityRef, entities } from '@troupe/data'
 import { KeyReusedError } from '@troupe/data/internal'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
-import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
+import { codec, encodeJob } from '../codec.ts'
 import { withSchedules } from '../operations.ts'
 import {
   type Backoff,
@@ -344,13 +344,7 @@ export class Queue<T> {
     if (replace && options.id === undefined)
       throw new InvalidOptionError(call, 'id', 'set, because "replace" is', undefined)
     const { id = `${this.#next}~${this.#newId()}`, group = null, priority = 0, delayMs = 0 } = options
-    const subject = `a job of queue "${this.name}"`
-    const payload = encodeData(subject, value)
-    if (payload.length > MAX_VALUE_BYTES)
-      throw new KeyspaceLimitError(
-        'value',
-        `${subject} has ${payload.length} bytes; at most 15 MiB is allowed, so store the data elsewhere and add its key`,
-      )
+    const payload = encodeJob(`a job of queue "${this.name}"`, value)
     let job: NewJob = {
       id,
       isNamed: options.id !== undefined,

@@ -621,10 +621,11 @@ export class Worker {
 
 /** @param subject names the value in the error @throws {NotSerializableError | KeyspaceLimitError} */
 function encodeWithin(subject: string, value: unknown, maxBytes: number): Uint8Array {
-  const bytes = encodeData(subject, value)
-  if (bytes.length <= maxBytes) return new Uint8Array(bytes)
-  const limit = `at most ${maxBytes} are allowed, so store the data elsewhere and pass its key`
-  throw new KeyspaceLimitError('value', `${subject} has ${bytes.length} bytes; ${limit}`)
+  const refusal = (excess: string): Error => {
+    const limit = `at most ${maxBytes} are allowed, so store the data elsewhere and pass its key`
+    return new KeyspaceLimitError('value', `${excess}; ${limit}`)
+  }
+  return encodeData(subject, value, maxBytes, refusal).slice()
 }
 
 function priorityInGroup({ group, priority = NO_JOB }: LeasedJob): number {

@@ -163,9 +163,11 @@ export function awaits({ kind, target, choices }: Entry, signal: string): boolea
 
 /** @throws {NotSerializableError | WorkflowError} */
 export function encode(what: string, value: unknown): Uint8Array {
-  const bytes = encodeData(what, value)
-  if (bytes.length <= MAX_VALUE_BYTES) return new Uint8Array(bytes)
-  throw limit(`${what} has ${bytes.length} bytes; at most 15 MiB is allowed, so store it elsewhere and pass its key`)
+  return encodeData(what, value, MAX_VALUE_BYTES, tooLarge).slice()
+}
+
+function tooLarge(excess: string): Error {
+  return limit(`${excess}; at most 15 MiB is allowed, so store it elsewhere and pass its key`)
 }
 
 /** Decodes a copy, because decoded byte strings are views into the input. */

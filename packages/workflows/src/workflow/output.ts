@@ -10,9 +10,11 @@ const PAGE_VALUES = 200
 
 /** @throws {NotSerializableError | WorkflowError} */
 export function encodePublished(value: unknown): Uint8Array {
-  const bytes = encodeData('a published value', value)
-  if (bytes.length <= MAX_BYTES) return new Uint8Array(bytes)
-  throw limit(`a published value has ${bytes.length} bytes; at most 16 KiB is allowed, so publish it in chunks`)
+  return encodeData('a published value', value, MAX_BYTES, tooLarge).slice()
+}
+
+function tooLarge(excess: string): Error {
+  return limit(`${excess}; at most 16 KiB is allowed, so publish it in chunks`)
 }
 
 /** Adds a value to the output of a run, and deletes the oldest one if the output is full. */

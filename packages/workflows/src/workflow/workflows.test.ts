@@ -806,7 +806,7 @@ test('the warnings about a failed attempt and a failed run name the run', async 
 test('a run whose result cannot be saved is named in the log', async (t) => {
   const stage = await begun((ctx) => ctx.step('s', () => new Uint8Array(16_000_000)))
 
-  t.regex(stage.log.join('\n'), /^run "r" of flow: step "s" cannot be saved: its result has \d+ bytes/)
+  t.regex(stage.log.join('\n'), /^run "r" of flow: step "s" cannot be saved: its result has at least \d+ bytes/)
 })
 
 test('a copy of the context of a step or an undo has its signal', async (t) => {
@@ -836,9 +836,9 @@ slowTest('a mistake blocks its own run with a clear error, and a cancel undoes i
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
     [/two calls have the name "go".*"name" of waitFor/, (ctx) => Promise.all([ctx.waitFor('go'), ctx.waitFor('go')])],
     [/"name" must be a string of 1 to 80/, (ctx) => ctx.step('x'.repeat(81), () => {})],
-    [/step "s" cannot be saved: its result has 16000005 bytes/, (ctx) => ctx.step('s', () => large)],
+    [/step "s" cannot be saved: its result has at least 1600\d+ bytes/, (ctx) => ctx.step('s', () => large)],
     [/saved: its result cannot be encoded: .*function; send plain data only/, (ctx) => ctx.step('s', () => never)],
-    [/the result has 16000005 bytes/, async () => large],
+    [/the result has at least 1600\d+ bytes/, async () => large],
     [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
     [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
     [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],

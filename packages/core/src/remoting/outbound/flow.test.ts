@@ -497,7 +497,7 @@ slowTest('a tell and an ask of more than 16 MiB throw, and the link stays open',
 
   t.throws(() => store.tell('put', large), {
     instanceOf: FrameTooLargeError,
-    message: /message of 167\d+ bytes exceeds the limit of 16777216; send it in parts/,
+    message: /message of at least 167\d+ bytes exceeds the limit of 16777216; send it in parts/,
   })
   const error = await t.throwsAsync(world.during(store.ask('put', large)), { instanceOf: AskError })
   t.like(error, { outcome: 'not-sent' })

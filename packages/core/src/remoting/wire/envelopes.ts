@@ -1,13 +1,12 @@
 import type { Cbor, NoteRef } from '../../codec/cbor.ts'
 import { type Encoded, encodedOnce } from '../../codec/encoded.ts'
-import { checkDecodable, FEW_NUMBERS_BYTES } from '../../codec/well-formed.ts'
+import { checkDecodable, FEW_NUMBERS_BYTES, MAX_MESSAGE_BYTES } from '../../codec/well-formed.ts'
 import { FrameTooLargeError, MalformedFrameError } from '../../errors.ts'
 
 /** The versions of the wire protocol that this node speaks, both ends included. */
 export const PROTOCOL_VERSIONS = { min: 1, max: 1 } as const
 
-/** Maximum size of an encoded message, in bytes. */
-export const MAX_MESSAGE_BYTES: number = 16_777_216
+export { MAX_MESSAGE_BYTES }
 
 /** The first element of each envelope. Numbers are never used again for another kind. */
 export const Kind = {
@@ -152,7 +151,7 @@ export function encodePayload(
 ): Encoded {
   const encoded =
     encodedOnce(cbor, payload, name, note) ??
-    (note === null ? cbor.encodePart(payload, name) : cbor.encodePartNoting(payload, name, note))
+    (note === null ? cbor.encodePart(payload, name, maxBytes) : cbor.encodePartNoting(payload, name, note, maxBytes))
   // A character takes at most 3 bytes.
   const sizeBytes = encoded.end - encoded.start + 3 * name.length
   if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)

@@ -90,7 +90,7 @@ class Collection {
     const lost = lostClassIn(value)
     if (lost !== null)
       type.warn(
-        `${what} of ${row.path} contains an instance of ${lost}, which is read back without its class; store plain data only, with bytes as a Uint8Array`,
+        `${what} of ${row.path} contains an instance of ${lost}, which is read back without its class; store plain data only`,
         lost,
       )
     const changes = this.#change(key, bytes)

@@ -2,6 +2,7 @@
 import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
 import type { PendingAsk } from '@troupe/core/hooks/internal'
 import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { commitOutcome } from '../activation/commit.ts'
 import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'
@@ -171,7 +172,8 @@ function hasEncoding(encode: () => Uint8Array): boolean {
   try {
     encode()
     return true
-  } catch {
+  } catch (error) {
+    if (error instanceof KeyspaceLimitError) throw error
     return false
   }
 }

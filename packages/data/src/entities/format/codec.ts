@@ -1,4 +1,8 @@
 import type { Carrier } from '@troupe/core/internal'
+import { MIB } from '../../rows/limits.ts'
+
+/** No row and no message is larger. The encoding of a value stops there, and each use has a lower limit of its own. */
+const MAX_BYTES = 16 * MIB
 
 /** Encodes the values of users. The methods that start with `view` return a part of a buffer that the next call overwrites. */
 export class EntityCodec {
@@ -8,22 +12,22 @@ export class EntityCodec {
     this.#carrier = carrier
   }
 
-  /** Encodes a state, an event or the payload of an alarm: data and refs to entities. @throws {NotSerializableError} */
+  /** Encodes a state, an event or the payload of an alarm: data and refs to entities. @throws {NotSerializableError | FrameTooLargeError} */
   encodeStored(value: unknown): Uint8Array {
     return this.viewStored(value).slice()
   }
 
   viewStored(value: unknown): Uint8Array {
-    return this.#carrier.storedCodec.encode(value)
+    return this.#carrier.storedCodec.encode(value, MAX_BYTES)
   }
 
-  /** Encodes a payload or an answer, with any refs. @throws {NotSerializableError} */
+  /** Encodes a payload or an answer, with any refs. @throws {NotSerializableError | FrameTooLargeError} */
   encode(value: unknown, message: string): Uint8Array {
     return this.view(value, message).slice()
   }
 
   view(value: unknown, message: string): Uint8Array {
-    return this.#carrier.encode(value, message)
+    return this.#carrier.encode(value, message, MAX_BYTES)
   }
 
   decode(bytes: Uint8Array): unknown {

@@ -1,3 +1,5 @@
+import { classTraitsOf } from '@troupe/core/internal'
+
 /** The depth limit of the codec. A deeper or circular value cannot be encoded. */
 const MAX_DEPTH = 64
 /** The approximate memory of a value without its characters and bytes. */
@@ -55,12 +57,8 @@ export class Copier {
   }
 }
 
-/** Only the source of a class shows whether it has private fields, also after a compiler has rewritten them. */
 function hasOnlyPublicFields(value: object): boolean {
-  if (Object.prototype.toString.call(value) !== '[object Object]') return false
-  for (let type = value.constructor; typeof type === 'function'; type = Object.getPrototypeOf(type))
-    if (/\.#|[pP]rivate(Field)?(Get|Add)/.test(Function.prototype.toString.call(type))) return false
-  return true
+  return Object.prototype.toString.call(value) === '[object Object]' && !classTraitsOf(value).hasPrivateFields
 }
 
 export function copyOf<T>(value: T): T {

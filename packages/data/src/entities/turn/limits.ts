@@ -1,4 +1,4 @@
-import { NotSerializableError } from '@troupe/core/internal'
+import { FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB } from '../../rows/limits.ts'
 import { bytesOfChange, MAX_LARGE_WRITE_BYTES, MAX_WRITE_BYTES } from '../../shards/shards.ts'
@@ -180,11 +180,12 @@ export function attemptsAfter(error: Error): number {
   return error instanceof NotSerializableError ? 1 : MAX_ATTEMPTS
 }
 
-/** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError} */
+/** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError | KeyspaceLimitError} */
 export function encoded<T>(row: EntityRow, what: string, encode: () => T): T {
   try {
     return encode()
   } catch (error) {
+    if (error instanceof FrameTooLargeError) check(row, what, error.sizeBytes, MAX_VALUE_BYTES)
     const subject = `${what} of ${row.path} cannot be encoded: value`
     if (error instanceof NotSerializableError)
       error.message = error.message.replace(/^message ".*?" cannot be encoded: payload/s, () => subject)
@@ -206,5 +207,5 @@ function check(
 }
 
 function tooLarge(row: EntityRow, what: string, bytes: number): string {
-  return `the size of ${what} of ${row.path} (${bytes} bytes) exceeds the limit`
+  return `the size of ${what} of ${row.path} (at least ${bytes} bytes) exceeds the limit`
 }

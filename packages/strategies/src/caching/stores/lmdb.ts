@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { InvalidOptionError } from '@troupe/core'
-import { DataCodec, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import { DataCodec, FrameTooLargeError, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
 import type { Database, open as openLmdb, RootDatabase } from 'lmdb'
 import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { exactKey } from './exact-key.ts'
@@ -185,6 +185,16 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
     return this.#valueOf(bytes, nowMs)
   }
 
+  /** @returns null for a value that is too large */
+  #encode(value: V): Uint8Array | null {
+    try {
+      return this.#codec.encode(value, Math.floor(this.#maxSizeBytes * COMMITTED))
+    } catch (error) {
+      if (error instanceof FrameTooLargeError) return null
+      throw error
+    }
+  }
+
   #valueOf(entry: Uint8Array, nowMs: number): V | undefined {
     const { buffer, byteOffset } = entry
     const expiresAtMs = new DataView(buffer, byteOffset).getFloat64(12)
@@ -192,8 +202,8 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
   }
 
   async set(key: string, value: V, expiresAtMs: number): Promise<boolean> {
-    const encoded = this.#codec.encode(value)
-    if (key.length > MAX_KEY_LENGTH || encoded.length > this.#maxSizeBytes * COMMITTED) {
+    const encoded = this.#encode(value)
+    if (key.length > MAX_KEY_LENGTH || encoded === null) {
       await this.delete(key)
       return false
     }

@@ -169,9 +169,11 @@ export function sameData(one: unknown, other: unknown): boolean {
 
 const KINDS = [Array, Map, Set, Uint8Array, Date, Error] as const
 
-/** Some objects change when they are sent. A URL, for example, arrives as a string. */
+/** Some objects change when they are sent. A URL, for example, arrives as a string, and 0.5.0 stores all bytes alike. */
 function asSent(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || kindOf(value) !== undefined) return value
+  if (value instanceof ArrayBuffer) return new Uint8Array(value)
+  if (value instanceof DataView) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
   const { toJSON } = value as { readonly toJSON?: unknown }
   return typeof toJSON === 'function' ? toJSON.call(value, '') : value
 }

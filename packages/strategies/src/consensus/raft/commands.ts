@@ -1,5 +1,5 @@
 import type { Context, DataCodec, Deferred, Forwarded } from '@troupe/core'
-import { StashFullError } from '@troupe/core/internal'
+import { FrameTooLargeError, StashFullError } from '@troupe/core/internal'
 import { Acknowledgements } from './acknowledgements.ts'
 import { type ConfigurationChange, changedBy, isLeaving, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'
@@ -97,11 +97,10 @@ export class Commands {
     if (this.#awaited.has('replicas') || this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
     let data: Uint8Array
     try {
-      data = this.#codec.encode(command)
+      data = this.#codec.encode(command, this.#maxOperationBytes)
     } catch (error) {
-      return this.#ctx.replyError(error)
+      return error instanceof FrameTooLargeError ? this.#member.refuse('too-large') : this.#ctx.replyError(error)
     }
-    if (data.length > this.#maxOperationBytes) return this.#member.refuse('too-large')
     return this.#proposal(this.#core.propose(data.slice()), request)
   }
 

@@ -3,7 +3,7 @@
  * the parts, and applies the whole operation at the entry of the last one. So the operation is atomic, and outlasts elections.
  */
 import type { Deferred } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec, FrameTooLargeError } from '@troupe/core/internal'
 import { RaftRefusedError } from './errors.ts'
 import { joined } from './state-pieces.ts'
 
@@ -124,11 +124,18 @@ export class Uploader {
   }
 
   async #write(operation: unknown, untilMs: number): Promise<unknown> {
-    const bytes = this.#codec.encode(operation)
-    if (bytes.length > MAX_UPLOAD_BYTES) throw new RaftRefusedError(this.#group, 'too-large')
+    const bytes = this.#encode(operation)
     let outcome: PartResult = null
     while (outcome === null) outcome = await this.#upload(bytes, untilMs)
     return outcome.result
+  }
+
+  #encode(operation: unknown): Uint8Array {
+    try {
+      return this.#codec.encode(operation, MAX_UPLOAD_BYTES)
+    } catch (error) {
+      throw error instanceof FrameTooLargeError ? new RaftRefusedError(this.#group, 'too-large') : error
+    }
   }
 
   async #upload(bytes: Uint8Array, untilMs: number): Promise<PartResult> {

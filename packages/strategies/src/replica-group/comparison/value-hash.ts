@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { checksum } from '@troupe/core/internal'
+import { checksum, temporalTypeOf } from '@troupe/core/internal'
 
 /** The cost of a value beside its characters or bytes, in the unit of `ValueHash.size`. */
 const VALUE_SIZE = 8
@@ -40,7 +40,10 @@ export class ValueHash {
     if (!this.isComplete) return 0
     if (value instanceof Date) return combined(1, hashOfNumber(value.getTime()))
     if (value instanceof Error) return combined(2, this.of(value.message))
-    if (ArrayBuffer.isView(value)) {
+    // These have the hash of the value that 0.5.0 decodes.
+    if (temporalTypeOf(value) !== undefined) return this.of(String(value))
+    if (value instanceof ArrayBuffer) return this.#ofObject(new Uint8Array(value), depth)
+    if (ArrayBuffer.isView(value) && !(value instanceof Float16Array)) {
       this.size += value.byteLength
       return this.isComplete ? checksum(new Uint8Array(value.buffer, value.byteOffset, value.byteLength)) | 0 : 0
     }

@@ -1,0 +1,74 @@
+/** What a class and its base classes keep outside the properties of an instance. */
+export interface ClassTraits {
+  readonly hasPrivateFields: boolean
+  /** The engine or an addon implements it. */
+  readonly isNative: boolean
+  readonly hasAccessors: boolean
+}
+
+const NO_TRAITS: ClassTraits = { hasPrivateFields: false, isNative: false, hasAccessors: false }
+
+/** Only the source of a class shows a private field, also after a compiler has rewritten it. A call of a private method is no state. */
+const PRIVATE_FIELD = /this\.#[\w$]+(?![\w$(])|[pP]rivate(Field)?(Get|Add)/
+/** The older form of a private field: an entry of a `WeakMap`. */
+const ENTRY_OF_THIS = /\.get\(this\)/
+
+/** By prototype. */
+const knownTraits = /* @__PURE__ */ new WeakMap<object, ClassTraits>()
+
+/** The traits of an object's class. */
+export function classTraitsOf(value: object): ClassTraits {
+  const prototype: object | null = Object.getPrototypeOf(value)
+  // The last prototype is `Object.prototype` of some realm.
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return NO_TRAITS
+  if (!knownTraits.has(prototype)) knownTraits.set(prototype, traitsOf(prototype))
+  return knownTraits.get(prototype)!
+}
+
+function traitsOf(prototype: object): ClassTraits {
+  const base = classTraitsOf(prototype)
+  const members: Readonly<Record<string, PropertyDescriptor>> = Object.getOwnPropertyDescriptors(prototype)
+  const getters = Object.values(members).flatMap(({ get }) => get ?? [])
+  const source = sourceOf(members['constructor' as string]?.value)
+  // A class with `toJSON` may only memoize in such a map, as the `ObjectId` of MongoDB does.
+  const usesMap = ENTRY_OF_THIS.test(getters.map(sourceOf) + ('toJSON' in prototype ? '' : source))
+  return {
+    hasPrivateFields: base.hasPrivateFields || usesMap || PRIVATE_FIELD.test(source),
+    isNative: base.isNative || /{\s*\[native code]\s*}$/.test(source),
+    hasAccessors: base.hasAccessors || getters.length > 0,
+  }
+}
+
+function sourceOf(member: unknown): string {
+  return typeof member === 'function' ? Function.prototype.toString.call(member) : ''
+}
+
+/**
+ * Whether an object has state beside its enumerable properties. A getter that computes its value from those is no such state, and an
+ * instance of an empty class may be a message by itself.
+ */
+export function hidesState(value: object): boolean {
+  const { hasPrivateFields, isNative, hasAccessors } = classTraitsOf(value)
+  if (hasPrivateFields || isNative) return true
+  const { length } = Object.keys(value)
+  if (length === 0 && (hasAccessors || nameOf(value) !== 'Object' || answersAll(value))) return true
+  return hasAccessors && Reflect.ownKeys(value).length > length
+}
+
+/** Names an object that hides state. */
+export function describeHidden(value: object): string {
+  const { name } = Object(value.constructor)
+  return `an instance of ${typeof name === 'string' && name !== '' ? name : 'a class'} with hidden state`
+}
+
+/** The name of a class of the platform; `Object` for others. */
+export function nameOf(value: object): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1)
+}
+
+const NOBODYS = Symbol('a property that no object has')
+
+/** Whether an object is a proxy that returns a value for any property. */
+export function answersAll(value: object): boolean {
+  return (value as { readonly [NOBODYS]?: unknown })[NOBODYS] !== undefined
+}
