@@ -3,8 +3,11 @@ import { warnLimited } from '@troupe/core/internal'
 import type { CacheOptions } from './cache-options.ts'
 import type { Count } from './cache-protocol.ts'
 import type { Cached, StoreFor, ValueOptions } from './cached.ts'
+import { copyOf } from './copy.ts'
 import { SLOTS, slotOf } from './distributed/slots.ts'
+import { tagsOf } from './ids.ts'
 import type { ReadStrategy } from './patterns/read-strategy.ts'
+import { PersistentStore } from './stores/persistent.ts'
 import { SharedStore } from './stores/shared/shared-store.ts'
 import type { FailureListener, Shareable, Versions } from './stores/shared/versions.ts'
 import { TagTimes } from './tag-times.ts'
@@ -25,6 +28,10 @@ export class CacheEntries {
   readonly store: StoreFor<unknown>
   /** The same store, if other caches use it too. */
   readonly shared: SharedStore | null
+  /** Separates a value from the user's code that has given it, or gets it. @throws {InvalidOptionError} */
+  readonly copy: (value: unknown) => unknown
+  /** The same store, if only this cache uses it, and a crash in a save could leave an old value there. */
+  readonly #persistent: PersistentStore | null
   readonly #tags: TagTimes
   readonly #ctx: Context<unknown>
   readonly #isOnWall: boolean
@@ -52,6 +59,7 @@ export class CacheEntries {
     count: Count,
   ) {
     const { ttlMs = Number.POSITIVE_INFINITY, ttlJitter = 0, absentTtlMs = 0 } = options
+    this.copy = options.shareValues ? (value) => value : copyOf
     this.#ctx = ctx
     this.#isOnWall = store.time === 'wall'
     this.#count = count
@@ -70,7 +78,9 @@ export class CacheEntries {
       writesBehind: options.writes?.acknowledges === 'taken',
     }
     this.shared = versions === undefined ? null : new SharedStore(store, versions, sharing)
-    this.store = this.shared ?? store
+    const savesFirst = options.save !== undefined && !sharing.writesBehind
+    this.#persistent = this.shared === null && this.#isOnWall && savesFirst ? new PersistentStore(store) : null
+    this.store = this.shared ?? this.#persistent ?? store
     if (versions !== undefined) reportOutages(ctx, store.name, versions, count)
     // The program may close its client after the stop, which would leave the locks on the server.
     const locks = this.shared?.locks
@@ -94,15 +104,16 @@ export class CacheEntries {
   }
 
   /**
+   * Makes an entry with a copy of the value.
+   *
    * @param storedAtMs a stamp; the value is at least as new
-   * @throws {InvalidOptionError} for options that would make later reads fail
+   * @throws {InvalidOptionError} for a value or options that would make later reads fail
    */
   entry(value: unknown, { ttlMs = this.#ttlMs, tags }: ValueOptions, storedAtMs: number): Cached {
     if (!(ttlMs >= Number.NEGATIVE_INFINITY)) throw new InvalidOptionError('cache value', 'ttlMs', 'a number', ttlMs)
-    if (!Array.isArray(tags ?? [])) throw new InvalidOptionError('cache value', 'tags', 'an array of strings', tags)
     const lifeMs = value === undefined ? this.#absentTtlMs : ttlMs
     const part = this.#ttlJitter === 0 ? 1 : 1 - (this.#ttlJitter * this.#ctx.random.below(2 ** 20)) / 2 ** 20
-    return { value, storedAtMs, freshUntilMs: this.now() + lifeMs * part, tags: tags?.length ? tags : null }
+    return { value: this.copy(value), storedAtMs, freshUntilMs: this.now() + lifeMs * part, tags: tagsOf(tags) }
   }
 
   /** Takes some time off the life of a new entry. @returns null if no read strategy would accept it any more */
@@ -160,6 +171,20 @@ export class CacheEntries {
     const atMs = this.stamp()
     for (const tag of tags) this.#tags.invalidate(tag, atMs)
     return this.shared?.invalidate(tags)
+  }
+
+  /** Runs a save that precedes its `put`. Meanwhile the store has no value of the key that could outlive a crash. */
+  async whileSaving(key: string, cached: Cached, save: () => unknown): Promise<unknown> {
+    const { shared } = this
+    const persistent = this.#persistent
+    try {
+      if (shared !== null) await shared.beforeSave(key, cached)
+      if (persistent !== null) await this.#safely(key, () => persistent.beginSave(key, this.get(key)))
+      return await save()
+    } finally {
+      shared?.saveMarks.end(key)
+      persistent?.endSave(key)
+    }
   }
 
   /** Whether this cache has invalidated a tag of the entry since a stamp. */

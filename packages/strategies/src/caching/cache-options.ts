@@ -1,6 +1,7 @@
 import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
 import type { CacheCause } from './cache-protocol.ts'
 import type { Loaded } from './cached.ts'
+import type { CacheId } from './ids.ts'
 import type { ReadStrategy } from './patterns/read-strategy.ts'
 import type { WriteStrategy } from './patterns/write-strategy.ts'
 
@@ -30,6 +31,11 @@ export interface CacheOptions<V> {
    * reaches all versions. `2` and `'2'` are the same version. Default: none.
    */
   readonly version?: string | number | undefined
+  /**
+   * Whether the writer, the loader and all readers share one object, which none of them may change. That saves the time of the
+   * copies, and admits instances with private fields. Default false: each gets a copy.
+   */
+  readonly shareValues?: boolean
   /** How long a value is fresh, in ms. Default: until it is evicted. */
   readonly ttlMs?: number
   /**
@@ -92,7 +98,7 @@ export interface RunningLoad {
 export type Loadable<V> = V | Loaded<V> | undefined
 
 /** The result of `loadMany`, by key. */
-export type LoadedMany<V> = ReadonlyMap<string, Loadable<V>>
+export type LoadedMany<V> = ReadonlyMap<CacheId, Loadable<V>>
 
 const isReadStrategy = is.objectWith('a read strategy, such as new Grace({ graceMs: 60_000 }), or a list', 'judge')
 
@@ -117,6 +123,7 @@ const CHECKS: Readonly<Record<keyof CacheOptions<unknown>, OptionCheck>> = {
       ? null
       : 'a write strategy, such as new WriteBehind()',
   version: isVersion,
+  shareValues: is.boolean,
   ttlMs: is.number(0),
   ttlJitter: is.number(0, 1),
   absentTtlMs: is.number(0),

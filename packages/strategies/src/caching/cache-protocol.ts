@@ -1,6 +1,7 @@
 import { type Context, type Forwarded, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
 import { refuse } from '../relay.ts'
 import type { ValueOptions } from './cached.ts'
+import type { CacheId } from './ids.ts'
 
 /** The messages of a cache. */
 export interface Cache<V> {
@@ -16,7 +17,7 @@ export interface Cache<V> {
    * Invalidates all values that have one of these tags, at the same cost for any number of values. Tags are checked when a value
    * is read. Except in Redis and Memcached, tagged values that were stored by a previous cache instance are reloaded.
    */
-  invalidate: (tags: readonly string[]) => void
+  invalidate: (tags: readonly CacheId[]) => void
   /** Invalidates everything, including loads in progress. */
   clear: () => void
   /** Returns when all earlier writes are saved. */
@@ -93,11 +94,11 @@ export function noCounts(): CacheCounts {
 }
 
 const PAYLOADS = {
-  get: 'a key',
-  getMany: 'an array of keys',
-  set: '{ key, value }',
-  delete: 'a key',
-  invalidate: 'an array of tags',
+  get: 'a key, which is a string',
+  getMany: 'an array of keys, which are strings',
+  set: '{ key, value }, with a string as the key',
+  delete: 'a key, which is a string',
+  invalidate: 'an array of tags, which are strings or numbers',
 }
 
 /** Rejects a malformed message. An exception would count as a failure of the cache. */

@@ -17,6 +17,7 @@ import type { StoreFor } from './cached.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import type { OwnerMessages } from './distributed/owner/handover.ts'
 import { OwnerService } from './distributed/owner/owner-service.ts'
+import { areIds } from './ids.ts'
 import type { LoadTimer } from './loading/loads.ts'
 import { LocalCache } from './local-cache.ts'
 
@@ -64,14 +65,12 @@ function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<Ca
   }
   return {
     get: (key) => (typeof key === 'string' ? local.get(key) : refuseMalformed(ctx, 'get', key)),
-    getMany: (keys) =>
-      areKeys(keys)
-        ? local.getMany(keys, (all) => all.map(({ value }) => value))
-        : refuseMalformed(ctx, 'getMany', keys),
+    getMany: (keys) => (areKeys(keys) ? local.getValues(keys) : refuseMalformed(ctx, 'getMany', keys)),
     set: (write) =>
       typeof write?.key === 'string' ? local.set<void>(write, undefined) : refuseMalformed(ctx, 'set', write),
     delete: (key) => (typeof key === 'string' ? invalidate({ keys: [key] }) : refuseMalformed(ctx, 'delete', key)),
-    invalidate: (tags) => (Array.isArray(tags) ? invalidate({ tags }) : refuseMalformed(ctx, 'invalidate', tags)),
+    invalidate: (tags) =>
+      areIds(tags) ? invalidate({ tags: tags.map(String) }) : refuseMalformed(ctx, 'invalidate', tags),
     clear: () => invalidate({ all: true }),
     flush: () => (local.saves === null ? undefined : answerLater(ctx, local.saves.flush())),
     stats: () => local.stats(),

@@ -1,3 +1,4 @@
+import type { CacheId } from './ids.ts'
 import type { CacheStore } from './stores/store.ts'
 
 /**
@@ -19,7 +20,7 @@ export interface ValueOptions {
   /** How long the value is fresh, in ms. Default: `ttlMs` of the cache. */
   readonly ttlMs?: number
   /** Names for `invalidate`, which removes all values with the same tag. */
-  readonly tags?: readonly string[]
+  readonly tags?: readonly CacheId[]
 }
 
 /** No read strategy accepts such a value, and it removes the previous one from a store. */

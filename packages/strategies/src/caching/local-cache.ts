@@ -43,6 +43,7 @@ export class LocalCache {
   readonly #counts: CacheCounts = noCounts()
   /** The writes of readers with another `version`. They are saved, but answer no get. */
   readonly #foreign = new WeakSet<Cached>()
+  readonly #storing = new WeakMap<Cached, Promise<void>>()
 
   constructor(ctx: Context<LoadTimer & CacheTimer>, store: StoreFor<unknown>, options: CacheOptions<unknown> & Loader) {
     const { save, saveTimeoutMs = 10_000, writes = new WriteThrough(), onEvent } = options
@@ -73,16 +74,21 @@ export class LocalCache {
     const source = new Source(
       ctx,
       { ...options, writes },
-      { shared: this.entries.shared, count, replace: (key, cached) => this.#replace(key, cached) },
+      { entries: this.entries, storing: this.#storing, count, replace: (key, cached) => this.#replace(key, cached) },
     )
     this.saves = save === undefined ? null : new Saves(ctx, writes, source, saveTimeoutMs)
   }
 
   get(key: string): unknown {
     const found = this.#hitUnsaved(key) ?? this.finder.find(key)
-    if (found instanceof Flight) return this.#answer([found], ([cached]) => cached!.value, this.loader)
+    if (found instanceof Flight)
+      return this.#answer([found], ([cached]) => this.entries.copy(cached!.value), this.loader)
     this.finder.launch()
-    return found.value
+    return this.entries.copy(found.value)
+  }
+
+  getValues(keys: readonly string[]): readonly unknown[] | Deferred<readonly unknown[]> | Forwarded {
+    return this.getMany(keys, (all) => all.map(({ value }) => this.entries.copy(value)))
   }
 
   /** @param shape makes the answer from the entries */
@@ -145,7 +151,9 @@ export class LocalCache {
   }
 
   /** @returns when the store and all readers have dropped the values, unless they have already */
-  invalidate({ keys = [], tags = [], all = false }: Invalidation): void | Promise<void> {
+  invalidate({ keys = [], tags: ids = [], all = false }: Invalidation): void | Promise<void> {
+    // A reader passes on the numbers that it was given.
+    const tags = ids.map(String)
     this.saves?.invalidated({ keys, tags, all })
     const ends: unknown[] = keys.map((key) => this.#replace(key, null))
     if (all || tags.length > 0) this.polls.results.clear()
@@ -221,6 +229,7 @@ export class LocalCache {
     this.polls.results.delete(key)
     const stored =
       cached === null || this.#foreign.has(cached) ? this.entries.delete(key) : this.entries.put(key, cached)
+    if (this.writes === 'taken' && cached !== null && stored instanceof Promise) this.#storing.set(cached, stored)
     const recalled = this.lending.recall(key)
     return recalled === null ? stored : Promise.all([stored, recalled]).then(() => {})
   }

@@ -11,10 +11,11 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { builtIn, withReads } from '@troupe/core/hooks/internal'
-import { is, requireOptions, warnLimited } from '@troupe/core/internal'
-import { answerLater } from '../../relay.ts'
+import { is, requireOptions, toError, warnLimited } from '@troupe/core/internal'
+import { answerLater, refuse } from '../../relay.ts'
 import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'
+import { areIds, type CacheId, tagsForOwners } from '../ids.ts'
 import { canLoad } from '../loading/finder.ts'
 import type { LoadCall, LoadTimer } from '../loading/loads.ts'
 import { queuedLoader } from '../loading/queued-loader.ts'
@@ -28,7 +29,10 @@ import { type Caches, Owners } from './reader/owners.ts'
 
 /** The owners of a distributed cache, and what happens when one of them is unreachable. */
 export interface DistributedCacheOptions<V>
-  extends Pick<CacheOptions<V>, 'load' | 'loadMany' | 'loadTimeoutMs' | 'maxLoadsInFlight' | 'onEvent'> {
+  extends Pick<
+    CacheOptions<V>,
+    'load' | 'loadMany' | 'loadTimeoutMs' | 'maxLoadsInFlight' | 'onEvent' | 'shareValues'
+  > {
   /**
    * The version of the values that this reader loads, writes and expects. It takes no value from an owner of another version.
    * Default: the `version` of an owner on the same node, or else none.
@@ -82,6 +86,7 @@ export function distributedCache(options: DistributedCacheOptions<unknown>): Act
     loadTimeoutMs: is.number(1),
     maxLoadsInFlight: is.integer(1),
     onEvent: is.function,
+    shareValues: is.boolean,
     version: isVersion,
   }
   const ofOwners = { timeoutMs: is.number(1), awayTimeoutMs: is.number(0), failover: is.boolean }
@@ -151,12 +156,19 @@ class DistributedCache {
   getMany(keys: readonly string[]): readonly unknown[] | Deferred<readonly unknown[]> | Forwarded {
     if (!areKeys(keys)) return refuseMalformed(this.#ctx, 'getMany', keys)
     this.#checkLeases(keys)
-    return this.#near.getMany(keys, (all) => all.map(({ value }) => value))
+    return this.#near.getValues(keys)
   }
 
   set(write: CacheWrite<unknown>): Deferred<void> | Forwarded {
     if (typeof write?.key !== 'string') return refuseMalformed(this.#ctx, 'set', write)
-    return this.#change({ keys: [write.key] }, () => this.#changes.one(write.key, write))
+    let own: CacheWrite<unknown>
+    try {
+      // The write may wait here for earlier changes, or for its owner.
+      own = { ...write, value: this.#near.entries.copy(write.value), tags: tagsForOwners(write.tags ?? []) }
+    } catch (error) {
+      return refuse(this.#ctx, 'set', toError(error))
+    }
+    return this.#change({ keys: [own.key] }, () => this.#changes.one(own.key, own))
   }
 
   delete(key: string): Deferred<void> | Forwarded {
@@ -164,8 +176,9 @@ class DistributedCache {
     return this.#change({ keys: [key] }, () => this.#changes.one(key, null))
   }
 
-  invalidate(tags: readonly string[]): Deferred<void> | Forwarded {
-    if (!Array.isArray(tags)) return refuseMalformed(this.#ctx, 'invalidate', tags)
+  invalidate(ids: readonly CacheId[]): Deferred<void> | Forwarded {
+    if (!areIds(ids)) return refuseMalformed(this.#ctx, 'invalidate', ids)
+    const tags = tagsForOwners(ids)
     return this.#change({ tags }, () => this.#changes.all({ tags }))
   }
 

@@ -1,6 +1,7 @@
 import { AskError, type Ref } from '@troupe/core'
 import type { CacheWrite } from '../cache-protocol.ts'
 import type { ValueOptions } from '../cached.ts'
+import type { CacheId } from '../ids.ts'
 
 /** The largest ratio between the speeds of two clocks. */
 export const DRIFT = 1.01
@@ -108,7 +109,7 @@ export interface FetchedValue {
   readonly storedAtMs: number
   /** How long the value is fresh, in ms. With 0 or less it must not be held. */
   readonly ttlMs: number
-  readonly tags?: readonly string[] | null
+  readonly tags?: readonly CacheId[] | null
 }
 
 /** The clock and settings that an owner reports. */

@@ -65,7 +65,7 @@ test('every loader that can see its second argument gets a signal', async (t) =>
     Object.defineProperty((_key, signal) => signal, 'length', { value: 0 }),
   ]
   for (const load of loaders) {
-    const ref = system.spawn(cache(new MemoryStore(), { load }))
+    const ref = system.spawn(cache(new MemoryStore(), { load, shareValues: true }))
     t.true((await within(runtime, ref.ask('get', 'k'))) instanceof AbortSignal, String(load))
   }
 })

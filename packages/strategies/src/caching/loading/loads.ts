@@ -1,4 +1,4 @@
-import { AskError, type Cancellable, type Context, InvalidOptionError } from '@troupe/core'
+import { AskError, type Cancellable, type Context } from '@troupe/core'
 import {
   askTimeoutOf,
   captureContext,
@@ -7,10 +7,11 @@ import {
   reportingHeldUp,
   runAsHandler,
 } from '@troupe/core/hooks/internal'
-import { is, RenewedMap, warnLimited } from '@troupe/core/internal'
-import type { LoadedMany, Loader, RunningLoad } from '../cache-options.ts'
+import { RenewedMap, warnLimited } from '@troupe/core/internal'
+import type { Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'
+import { valuesOf } from '../ids.ts'
 import { signalFor } from '../signal-for.ts'
 import type { Finder } from './finder.ts'
 import { Flight } from './flight.ts'
@@ -371,11 +372,4 @@ async function callLoader(call: LoadCall): Promise<readonly unknown[]> {
   if (loadMany !== undefined && (keys.length > 1 || load === undefined))
     return valuesOf(keys, await reportingHeldUp(heldUp, () => loadMany(keys, signalFor(loadMany, 1, call.abort))))
   return [await reportingHeldUp(heldUp, () => load!(keys[0]!, signalFor(load!, 1, call.abort)))]
-}
-
-/** @throws {InvalidOptionError} if it is not a map */
-function valuesOf(keys: readonly string[], values: LoadedMany<unknown>): unknown[] {
-  const wrong = is.objectWith('a function that returns a Map', 'get')(values)
-  if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
-  return keys.map((key) => values.get(key))
 }

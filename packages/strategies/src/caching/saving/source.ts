@@ -1,18 +1,20 @@
 import type { Context } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
+import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
 import type { WriteStrategy } from '../patterns/write-strategy.ts'
 import { signalFor } from '../signal-for.ts'
-import type { SharedStore } from '../stores/shared/shared-store.ts'
 
 /** The number of lost keys in one line of the log. */
 const KEYS_PER_LINE = 500
 
 /** The parts of a cache that saves affect. */
 interface SavingCache {
-  readonly shared: SharedStore | null
+  readonly entries: CacheEntries
+  /** The writes to the store of entries that are saved behind. */
+  readonly storing: WeakMap<Cached, Promise<void>>
   readonly count: Count
   /** Replaces the cached value of a key, or deletes it. */
   replace(key: string, cached: Cached | null): void | Promise<void>
@@ -38,16 +40,20 @@ export class Source {
     const save = this.#options.save!
     // An ask in a handler inherits the deadline of the message. This save serves later writers and flushes too.
     await null
-    if (!this.#isBehind && this.#options.writes.keeps) await this.#cache.shared?.beforeSave(key, cached)
-    return save(key, cached.value, signalFor(save, 2, abort))
+    const { entries, storing } = this.#cache
+    const call = (): unknown => save(key, entries.copy(cached.value), signalFor(save, 2, abort))
+    if (!this.#isBehind) return entries.whileSaving(key, cached, call)
+    // Until then the store has the previous value, which would outlive a crash.
+    if (storing.has(cached)) await storing.get(cached)
+    return call()
   }
 
   /** The write is acknowledged when this is done. @param cached null if the cache must not keep the value */
   saved(key: string, cached: Cached | null): void | Promise<void> {
     this.#cache.count('saves', key, 1)
     // Another cache may have loaded the key while the source was behind.
-    if (this.#isBehind) return this.#cache.shared?.invalidateLoaded(key)
-    return this.#cache.replace(key, this.#options.writes.keeps ? cached : null)
+    if (this.#isBehind) return this.#cache.entries.shared?.invalidateLoaded(key)
+    return this.#replace(key, this.#options.writes.keeps ? cached : null)
   }
 
   /** Called after each failed save, whether it is repeated or not. */
@@ -55,12 +61,12 @@ export class Source {
     this.#cache.count('saveFailures', key, 1)
     if (this.#isBehind) warnLimited(this.#ctx, `${JSON.stringify(key)} is not saved yet`, error, 'unsaved')
     // The value in the source is unknown now.
-    else void this.#cache.replace(key, null)
+    else void this.#replace(key, null)
   }
 
   /** An overdue save has ended. It may have replaced the value that was loaded since. */
   endedLate(key: string): void {
-    if (!this.#isBehind) void this.#cache.replace(key, null)
+    if (!this.#isBehind) void this.#replace(key, null)
   }
 
   savedTooLate(key: string): void {
@@ -78,9 +84,16 @@ export class Source {
       log.error(`${writes.length} writes could not be saved, and ${fate}. Keys: ${keys.join(', ')}`, error)
     }
     try {
-      await onUnsaved?.(new Map(writes.map(([key, { value }]) => [key, value])))
+      await onUnsaved?.(new Map(writes.map(([key, { value }]) => [key, this.#cache.entries.copy(value)])))
     } catch (thrown) {
       log.error('the onUnsaved callback failed', thrown)
     }
+  }
+
+  #replace(key: string, cached: Cached | null): void | Promise<void> {
+    const replaced = this.#cache.replace(key, cached)
+    const { shared } = this.#cache.entries
+    if (shared !== null) void Promise.resolve(replaced).then(() => shared.saveMarks.remove(key))
+    return replaced
   }
 }

@@ -3,6 +3,7 @@ import { isOverloaded, warnLimited } from '@troupe/core/internal'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'
+import { valuesOf } from '../../ids.ts'
 import { type Fetched, type FetchReply, isUnanswered, POLL_MS, type Question } from '../messages.ts'
 import type { Moment } from './floors.ts'
 import type { Owner, ReaderContext } from './owner.ts'
@@ -188,7 +189,7 @@ export class OwnerLoader {
     const { load, loadMany } = this.#options
     const whole = (value: Loadable<unknown>): Loaded<unknown> => (value instanceof Loaded ? value : new Loaded(value))
     if (loadMany !== undefined && (keys.length > 1 || load === undefined))
-      return new Map([...(await loadMany(keys, signal))].map(([key, value]) => [key, whole(value)]))
+      return new Map(valuesOf(keys, await loadMany(keys, signal)).map((value, i) => [keys[i]!, whole(value)]))
     return new Map(await Promise.all(keys.map(async (key) => [key, whole(await load!(key, signal))] as const)))
   }
 }

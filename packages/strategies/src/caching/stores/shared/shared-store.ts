@@ -5,6 +5,7 @@ import { ConcurrentLoads } from './concurrent-loads.ts'
 import { digestOf } from './digest.ts'
 import { InvalidationLog } from './invalidation-log.ts'
 import { LoadLocks } from './load-locks.ts'
+import { nameOfSave, SaveMarks } from './save-marks.ts'
 import { type Guarded, isCommitted, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
 import {
   existing,
@@ -56,6 +57,7 @@ export class SharedStore implements StoreFor<unknown> {
   readonly name: string
   readonly time: 'monotonic' | 'wall'
   readonly locks: LoadLocks
+  readonly saveMarks: SaveMarks
   readonly concurrentLoads: ConcurrentLoads
   readonly #store: StoreFor<unknown> & Shareable
   readonly #versions: Versions
@@ -77,6 +79,7 @@ export class SharedStore implements StoreFor<unknown> {
     this.name = store.name
     this.time = store.time
     this.locks = new LoadLocks(versions)
+    this.saveMarks = new SaveMarks(versions)
     this.concurrentLoads = new ConcurrentLoads(cache.stamp)
     this.#store = store
     this.#versions = versions
@@ -155,14 +158,21 @@ export class SharedStore implements StoreFor<unknown> {
     else await this.#versions.delete(nameOfKey(key))
   }
 
-  /** Marks a key, so that the `set` of this entry after its save can tell whether another cache has used the key meanwhile. */
+  /**
+   * Deletes the entry of a key, and gives the key a new version. The `set` of `cached` after its save can then tell whether another
+   * cache has used the key meanwhile. Call `saveMarks.end` later.
+   */
   async beforeSave(key: string, cached: Cached): Promise<void> {
+    const marking = this.saveMarks.begin(key)
+    // A load that has the new version must find the mark.
+    if (!this.#versions.isOrdered) await marking
     const [guarded] = await Promise.all([
       this.#guard(key, cached, SAVING + this.#versions.unique()),
       // A read with a lease finds out whether the server runs scripts.
       this.#commits && !this.#versions.canCommit(key) ? this.#tickets.lookUp(key, 0) : null,
-      // The new version does not end a committed entry, which must not survive a crash during the save.
-      this.#commits ? this.#store.delete(key) : null,
+      // The new version ends neither a committed entry nor one that was only set.
+      this.#store.delete(key),
+      marking,
     ])
     this.#saving.set(cached, guarded)
   }
@@ -183,7 +193,7 @@ export class SharedStore implements StoreFor<unknown> {
     return version === null ? null : nameOfLock(ticket.key, version)
   }
 
-  /** Returns the entries to store. Null stands for a value that some cache has changed or invalidated since its ticket. */
+  /** Returns the entries to store. Null stands for a value that some cache has changed or invalidated since its ticket, or is saving. */
   async afterLoad(loads: readonly Load[]): Promise<(Cached | null)[]> {
     for (const { ticket, cached } of loads) {
       this.#tickets.end(ticket)
@@ -193,14 +203,16 @@ export class SharedStore implements StoreFor<unknown> {
     const checkingTags = this.#checkTags(loads)
     // An ordered server reads the versions before the caller's read of the entries. That read then sees the commit that deleted one.
     if (!this.#versions.isOrdered) await checkingTags
-    const present = await this.#versions.get([GENERATION, ...loads.map(({ ticket }) => nameOfKey(ticket.key))])
+    const keys = loads.map(({ ticket }) => ticket.key)
+    const present = await this.#versions.get([GENERATION, ...keys.map(nameOfKey), ...keys.map(nameOfSave)])
     const ofTags = await checkingTags
     return loads.map(({ ticket, cached }, i): Guarded | null => {
       const { key, keyVersions, previous } = ticket
       this.#finishing.delete(key)
       ticket.versionAtEnd = present?.[i + 1] ?? null
       if (present === undefined || keyVersions.includes(null)) return { ...cached, keyVersions: [null, null] }
-      if (!matches(keyVersions, [present[i + 1]!, present[0]!])) {
+      const isBeingSaved = present[1 + keys.length + i] !== null
+      if (isBeingSaved || !matches(keyVersions, [present[i + 1]!, present[0]!])) {
         // The version may have been evicted. Readers of the new value must not get the previous one afterwards.
         if (isCommitted(previous)) void this.#versions.verify(key, isStoredAtOtherTime(previous.storedAtMs), false)
         return null

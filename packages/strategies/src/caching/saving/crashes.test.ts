@@ -1,0 +1,92 @@
+import { createSystem } from '@troupe/core'
+import { manualRuntime } from '@troupe/core/testing'
+import test from 'ava'
+import { within } from '../../testing/within.ts'
+import { cache, MemoryStore, tiered, WriteAround, WriteBehind, WriteThrough } from '../index.ts'
+import { ServerStore } from '../stores/server-store.ts'
+
+/** A disk whose changes take 5 ms. @returns opens it for a process */
+function disk(_runtime, sleep) {
+  const entries = new MemoryStore()
+  const store = {
+    name: 'disk',
+    time: 'wall',
+    get: (key, nowMs) => entries.get(key, nowMs),
+    set: (key, value, expiresAtMs, nowMs) => sleep(5).then(() => entries.set(key, value, expiresAtMs, nowMs)),
+    delete: (key) => sleep(5).then(() => entries.delete(key)),
+  }
+  return () => store
+}
+
+function server(runtime) {
+  const items = new Map()
+  const find = (name) => (items.get(name)?.untilMs > runtime.clock.now() ? items.get(name) : undefined)
+  const set = async (name, bytes, ttlMs) => items.set(name, { bytes, untilMs: runtime.clock.now() + (ttlMs ?? 1e12) })
+  const commands = {
+    isOrdered: true,
+    increment: null,
+    get: async (names) => names.map((name) => find(name)?.bytes ?? null),
+    set,
+    add: async (name, bytes, ttlMs) => find(name) ?? set(name, bytes, ttlMs),
+    prolong: async (name, ttlMs) => find(name) && set(name, find(name).bytes, ttlMs),
+    delete: async (names) => names.filter((name) => items.delete(name)).length,
+  }
+  return () => new ServerStore('model', commands, { runtime })
+}
+
+const overMemory = (below) => (runtime, sleep) => {
+  const open = below(runtime, sleep)
+  return () => tiered({ maxEntries: 10 }, open(), { writeThrough: true })
+}
+const stores = { disk, server, 'tiered disk': overMemory(disk), 'tiered server': overMemory(server) }
+
+/** A save of 'new' commits after `commitMs`, and never returns: its process has crashed. */
+async function stage(makeStore, options, commitMs) {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
+  const open = makeStore(runtime, sleep)
+  const crashed = Promise.withResolvers()
+  let row = 'first'
+  const save = async (_key, value) => {
+    await sleep(commitMs)
+    row = value
+    if (value !== 'new') return
+    crashed.resolve()
+    await new Promise(() => {})
+  }
+  const start = () => system.spawn(cache(open(), { load: () => row, save, saveTimeoutMs: 60_000, ...options }))
+  const ref = start()
+  await within(runtime, ref.ask('set', { key: 'k', value: 'old' }, { timeoutMs: 60_000 }), 60_000)
+  await runtime.advance(commitMs + 100)
+  await within(runtime, ref.ask('get', 'k'))
+  await runtime.advance(100)
+  ref.tell('set', { key: 'k', value: 'new' })
+  return { runtime, start, ref, crash: () => within(runtime, crashed.promise, 60_000) }
+}
+
+for (const [name, makeStore] of Object.entries(stores)) {
+  for (const writes of [new WriteThrough(), new WriteAround(), new WriteBehind({ delayMs: 0 })])
+    test(`${name}, ${writes.name}: a crash in a save leaves no old value (C10)`, async (t) => {
+      const { runtime, start, crash } = await stage(makeStore, { writes }, 1)
+      await crash()
+      t.is(await within(runtime, start().ask('get', 'k')), 'new')
+    })
+
+  for (const writes of [new WriteThrough(), new WriteAround()])
+    test(`${name}, ${writes.name}: a read during a long save leaves no old value for a crash (C10)`, async (t) => {
+      const { runtime, start, ref, crash } = await stage(makeStore, { writes }, 20_000)
+      await runtime.advance(19_000)
+      await within(runtime, ref.ask('delete', 'k'))
+      const readers = name.endsWith('server') ? [ref, start()] : [ref]
+      for (const reader of readers) t.is(await within(runtime, reader.ask('get', 'k')), 'old')
+      await crash()
+      t.is(await within(runtime, start().ask('get', 'k')), 'new')
+    })
+}
+
+test('a cache on disk without a loader serves the previous value during a save', async (t) => {
+  const { runtime, ref } = await stage(disk, { load: undefined }, 1_000)
+  await runtime.advance(500)
+  t.is(await within(runtime, ref.ask('get', 'k')), 'old')
+})
