@@ -22,7 +22,7 @@ async function start(runtime, engine) {
   const [boxes, rows, runs, jobs] = await within(runtime, Promise.all(opening), 60_000)
   const places = {
     entity: [(value) => boxes.get('k').ask('put', value), () => boxes.get('k').ask('take')],
-    keyspace: [(value) => rows.put('k', value), () => rows.get('k')],
+    keyspace: [(value) => rows.put('k', value), async () => (await rows.get('k')).value],
     workflow: [(value) => runs.run('k', value), () => runs.run('k', null)],
     queue: [(value) => jobs.add(value, { id: 'k' }), async () => (await jobs.get('k')).payload],
   }
@@ -45,7 +45,7 @@ test('a stored value has its classes after a restart, and one with hidden state 
   }
   const facts = ({ bytes, vector, days, error }) => [bytes, vector, days[0].year, error.code]
   const runtime = manualRuntime()
-  const engine = memoryEngine({ runtime })
+  const engine = memoryEngine(runtime.clock)
   const before = await start(runtime, engine)
   for (const [name, [write]] of before.places) {
     const refused = (async () => write({ price: new Price() }))()

@@ -93,9 +93,13 @@ test('a zoned time keeps its instant if the rules of its zone have changed', (t)
   t.is(String(decoders.fast(bytes).toInstant()), '2027-01-01T07:00:00Z')
 })
 
+test('a text with a long head stays a text, unless it has the form of a time', (t) => {
+  for (const decode of Object.values(decoders)) t.is(decode(Uint8Array.fromHex('7a0000000141')), 'A')
+})
+
 test('decode rejects a marked item without a meaning', (t) => {
   for (const hex of [
-    '7a0000000141',
+    '7a0000000539393a3939',
     'd84001',
     'd9004001',
     '9b00000000000000011b0000000000000001',

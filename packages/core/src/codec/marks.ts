@@ -141,6 +141,8 @@ export function valueOfMarked(first: number, item: unknown): unknown {
 }
 
 function temporalOf(text: string): unknown {
+  // Another encoder may write any text with a long head.
+  if (!/^(-?PT?\d|[+-]?\d+[:-]\d\d(\W|$))/.test(text)) return text
   const type = host.Temporal?.[typeIn(text)]
   try {
     return type?.from(text) ?? text

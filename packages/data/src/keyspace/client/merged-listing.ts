@@ -49,6 +49,9 @@ export class MergedListing implements Cache {
     return page
   }
 
+  /** With `messages: 'encoded'`, each page begins a new merge. */
+  toJSON(): undefined {}
+
   drop(): void {
     this.#merge = null
   }
