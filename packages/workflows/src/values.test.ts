@@ -8,7 +8,12 @@ import { queue, workflow, workflows } from './index.ts'
 const Box = protocol('box')
 const box = entity(Box, (ctx) => {
   const state = ctx.state({ value: null })
-  return { put: (value) => void (state.value = value), take: () => state.value }
+  return {
+    put(value) {
+      state.value = value
+    },
+    take: () => state.value,
+  }
 })
 const Echo = protocol('echo')
 const echo = workflow(Echo, (ctx, input) => ctx.step('echo', () => input))
