@@ -448,7 +448,7 @@ test('steps that fail together are not retried together', async (t) => {
 })
 
 test('a warning names a step whose result loses its class', async (t) => {
-  const stage = await begun((ctx) => ctx.step('read', () => Buffer.from('tea')))
+  const stage = await begun((ctx) => ctx.step('read', () => new URL('https://host')))
 
-  t.regex(stage.log.join(), /step "read" contains an instance of Buffer/)
+  t.regex(stage.log.join(), /step "read" contains an instance of URL/)
 })
