@@ -24,7 +24,7 @@ function brokenLawOf(entry: Entry, { hasStopped }: Journal, place: Place): strin
   const { request, runs, end, abortedMs, printedMs } = entry
   if (end === null) return 'each ask ends'
   if (runs.length > 1) return 'a handler runs once'
-  if (abortedMs !== null && printedMs !== null && isLocal(place) && printedMs > abortedMs)
+  if (abortedMs !== null && printedMs !== null && printedMs > abortedMs + travelMsOf(place))
     return 'an abort follows its request'
   if ('value' in end)
     return end.value === answerTo(request) && isAnswered(entry) ? null : 'a request gets its own answer'
@@ -39,8 +39,9 @@ function brokenLawOf(entry: Entry, { hasStopped }: Journal, place: Place): strin
   return hasStopped ? 'a graceful stop finishes what was begun' : 'each place gives the same outcome'
 }
 
-function isLocal(place: Place): boolean {
-  return place === 'local' || place === 'page'
+/** The time that an abort needs to reach the press. */
+function travelMsOf(place: Place): number {
+  return place === 'other-node' || place === 'server-of-a-page' ? 150 : 0
 }
 
 function isAnswered({ request: { ending } }: Entry): boolean {

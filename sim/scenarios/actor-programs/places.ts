@@ -37,7 +37,7 @@ export async function deploy(world: World, place: Place, front: Front, interleav
   const host = await startNode(world, `${place}-host`, { expose: [Desk], ...(front === 'singleton' && CLUSTER) })
   const hosted = hostedBehind(front, service).map((each) => host.spawn(each))
   if (place === 'other-node') {
-    const options = { seeds: [host.address], ...(front === 'singleton' && { membership: { minMembers: 2 } }) }
+    const options = { seeds: [host.address], ...(front === 'singleton' && CLUSTER) }
     const own = front === 'singleton' ? frontOf(host, front, service, hosted) : null
     await own?.ask('release')
     const caller = await startNode(world, `${place}-caller`, options)

@@ -54,7 +54,7 @@ export function answerTo({ mark }: Request): string {
 const press = actor('press', () => ({
   async print(request: Request) {
     journal.entryOf(request).printedMs = journal.world.nowMs
-    await journal.world.sleep(3 * request.ms)
+    await journal.world.sleep(5 * request.ms)
     return answerTo(request)
   },
 }))

@@ -4,7 +4,7 @@ import { DialError, RefusedError } from '../transport/link-errors.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Page } from './page.ts'
 import type { Server } from './server.ts'
-import { MAY_FINISH, ROOM_REPORTS, seal, unseal } from './wire.ts'
+import { ABORTS, MAY_FINISH, ROOM_REPORTS, seal, unseal } from './wire.ts'
 
 /** The greeting of a server. Each kind has some of these fields. */
 export interface Answer {
@@ -88,7 +88,13 @@ export function introduce(
       close: (_, reason) => end(new DialError(link.peer, reason)),
     })
     // 1 and 4 are the features `sequencing` and `flowControl`.
-    const hello = seal({ troupe: 'hello', min: 1, max: 1, features: 1 | 4 | ROOM_REPORTS | MAY_FINISH, ...self })
+    const hello = seal({
+      troupe: 'hello',
+      min: 1,
+      max: 1,
+      features: 1 | 4 | ROOM_REPORTS | MAY_FINISH | ABORTS,
+      ...self,
+    })
     const hear = prover(hello, page.runtime.ids.next(), (frame) => void link.send(frame))
   })
 }

@@ -6,7 +6,7 @@ import { Ring } from '../runtime/ring.ts'
 import { hasNumber } from './inbox.ts'
 import type { Page } from './page.ts'
 import type { QueuedMessage } from './queue.ts'
-import { CHUNK, type Envelope, EVERYBODY, encodePayload, JOIN } from './wire.ts'
+import { ABORTABLE, CHUNK, type Envelope, EVERYBODY, encodePayload, JOIN } from './wire.ts'
 
 /** A frame is sent when it has grown to this size, in bytes. */
 const FRAME_BYTES = 64 * 1024
@@ -176,7 +176,8 @@ export interface Mail {
   linkLost(): void
 }
 
-export function mailOf(page: Page): Mail {
+/** @param abort tells the server that an ask was aborted */
+export function mailOf(page: Page, abort: (id: number) => void): Mail {
   const names = new Map<string, number>()
   const asks = new Map<number, readonly [origin: Origin, asked: AnyRef]>()
   let lastId = 0
@@ -197,8 +198,12 @@ export function mailOf(page: Page): Mail {
             const [id, [oldest]] = asks.entries().next().value!
             if (!oldest.remainingMs()) asks.delete(id)
           }
-          asks.set(++lastId, [origin, ref])
-          return [...told, lastId, Math.floor(origin.remainingMs() ?? 0)]
+          const id = ++lastId
+          asks.set(id, [origin, ref])
+          const asked = [...told, id, Math.floor(origin.remainingMs() ?? 0)]
+          if (!origin.isAbortable) return asked
+          origin.whenAborted!(() => asks.has(id) && abort(id))
+          return [...asked, Uint8Array.of(ABORTABLE, 0, 0)]
         },
         lost(reason) {
           if (reason === 'link-lost' && origin !== null) origin.abandoned(reason)

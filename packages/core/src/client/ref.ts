@@ -1,4 +1,4 @@
-import { onAbort } from '../actor/ask/abort-signals.ts'
+import { AbortTasks, onAbort } from '../actor/ask/abort-signals.ts'
 import type { UnawaitedAsks } from '../actor/ask/answer.ts'
 import {
   AskError,
@@ -22,8 +22,6 @@ import { type Offer, offering, type QueuedMessage, queuedMessage } from './queue
 /** Behind a message that somebody has asked. */
 interface Asked extends Origin {
   isHandled?: boolean
-  /** Ends the asks that its handler has made for it. */
-  readonly within?: Set<() => void>
 }
 
 /** A ref to an actor of this page or of another node. */
@@ -151,7 +149,9 @@ export function ask(
   let isSent = false
   let isOver = false
   let isAskers = false
-  const outer = (asker?.at?.asked as Asked | null | undefined)?.within
+  const outer = asker?.at?.asked
+  const onAborted = new AbortTasks()
+  let unfollow: (() => void) | undefined
   /** When it was given up without an answer. */
   let givenUpMs: number | null = null
   let stopWaiting = (): void => {}
@@ -162,7 +162,7 @@ export function ask(
       isOver = true
       stopWaiting()
       asker?.life?.ends.delete(origin)
-      outer?.delete(endWithAsker)
+      unfollow?.()
     }
     const endWithAsker = (): void => {
       isAskers = true
@@ -182,7 +182,7 @@ export function ask(
     const giveUp = (reason: AskFailureReason, cause?: unknown): void => {
       givenUpMs ??= page.now()
       reject(isSent ? 'unknown' : 'not-sent', reason, cause)
-      if (reason === 'aborted') for (const end of origin.within!) end()
+      if (reason === 'aborted') onAborted.run()
     }
     /** Reports a late answer. @returns whether the asker still waits */
     const isAwaited = (): boolean => {
@@ -191,7 +191,8 @@ export function ask(
       return !isOver
     }
     const origin: Asked = {
-      within: new Set(),
+      isAbortable: options.signal !== undefined || outer?.isAbortable === true,
+      whenAborted: (task) => onAborted.add(task),
       message,
       own: false,
       begin() {
@@ -223,7 +224,7 @@ export function ask(
     if (asker?.ref.id === ref.id) return giveUp('self-ask')
     if (timeoutMs <= 0 || dueMs <= page.now()) return giveUp('timeout')
     asker?.life?.ends.set(origin, () => giveUp('aborted'))
-    outer?.add(endWithAsker)
+    unfollow = outer?.whenAborted?.(endWithAsker)
     stopWaiting = limited(page, options.signal, giveUp, () => {
       dueMs = Math.min(dueMs, page.now() + timeoutMs)
       return dueMs - page.now()

@@ -11,6 +11,8 @@ import { mailOf, type Outgoing, outbox } from './outbox.ts'
 import type { Page } from './page.ts'
 import type { Offer, QueuedMessage } from './queue.ts'
 import {
+  ABORT,
+  ABORTS,
   ASK,
   BYE,
   CHUNK,
@@ -96,7 +98,9 @@ export function serverOf(
   onLinkEnd: (server: Server, livedMs: number) => void,
 ): Server {
   const out = outbox()
-  const mail = mailOf(page)
+  const mail = mailOf(page, (id) => {
+    if (server.features & ABORTS) push({ to: 0, payload: NOTHING, envelope: () => [ABORT, id] })
+  })
   const offers = new Map<number, Offers>()
   /** False during an outage, and for a server that sends no reports of room. */
   let expectsReports = true

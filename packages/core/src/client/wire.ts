@@ -1,3 +1,4 @@
+import type { ContextKey } from '../actor/cell/context-keys.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
 import { checkDecodable } from '../codec/well-formed.ts'
@@ -27,9 +28,14 @@ export const JOIN: typeof Kind.join = 12
 export const CREDIT: typeof Kind.credit = 13
 export const ROOM: typeof Kind.room = 20
 export const FINISHING: typeof Kind.finishing = 23
+export const ABORT: typeof Kind.abort = 24
 
 export const ROOM_REPORTS: typeof Feature.roomReports = 128
 export const MAY_FINISH: typeof Feature.finishing = 1024
+export const ABORTS: typeof Feature.aborts = 2048
+
+/** The key of an empty context. */
+export const ABORTABLE: typeof ContextKey.abortable = 6
 
 /** In a credit: see {@link Everybody}. */
 export const EVERYBODY: typeof Everybody = -1

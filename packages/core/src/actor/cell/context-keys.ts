@@ -6,4 +6,5 @@ export const ContextKey = {
   heldLimits: 3,
   propagatedHeaders: 4,
   tracksReads: 5,
+  abortable: 6,
 } as const

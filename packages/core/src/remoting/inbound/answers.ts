@@ -1,3 +1,4 @@
+import { AbortTasks } from '../../actor/ask/abort-signals.ts'
 import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
 import { abandonHandled } from '../../actor/ask/ask-failure.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
@@ -18,6 +19,7 @@ import type { OpenLink } from '../peers/link.ts'
 import { packCauses, unpackCauses } from '../wire/causes.ts'
 import { Feature } from '../wire/dialect.ts'
 import { checkOfClient, type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
+import { AbortableAsks } from './aborts.ts'
 
 /** Says that an ask gets no answer. */
 export type Failure = Extract<Envelope, readonly [typeof Kind.failure, ...unknown[]]>
@@ -36,6 +38,7 @@ export class AnswerRoute {
   readonly #marksReplies: boolean
   /** Null until there is one. */
   #endListeners: Set<() => void> | null = null
+  #abortable: AbortableAsks | null = null
 
   /** @param note called for the refs in answers */
   constructor(remoting: RemotingContext, association: Association, link: OpenLink, note: NoteRef | null) {
@@ -49,6 +52,11 @@ export class AnswerRoute {
 
   get association(): Association {
     return this.#association
+  }
+
+  get abortable(): AbortableAsks {
+    this.#abortable ??= new AbortableAsks()
+    return this.#abortable
   }
 
   /** In whole ms. The links of clients are not measured. */
@@ -140,7 +148,9 @@ export class RemoteReply implements Origin, Question {
   readonly #target: { readonly path: string } | string
   readonly #clock: Clock
   readonly #correlation: number
-  readonly #deadlineMs: number
+  #deadlineMs: number
+  /** Null unless the caller may abort the ask. */
+  #onAborted: AbortTasks | null = null
   #answered = false
   /** Sends the cause of the coming timeout. */
   #explanation: Cancellable | null = null
@@ -180,6 +190,23 @@ export class RemoteReply implements Origin, Question {
     return this.route.roundTripMs
   }
 
+  get isAbortable(): boolean {
+    return this.#onAborted !== null
+  }
+
+  allowAbort(): void {
+    this.#onAborted = new AbortTasks()
+  }
+
+  whenAborted(task: () => void): () => void {
+    return this.#onAborted?.add(task) ?? noTask
+  }
+
+  abort(): void {
+    this.#deadlineMs = Number.NEGATIVE_INFINITY
+    this.#onAborted?.run()
+  }
+
   get isHandled(): boolean {
     return this.#isHandled
   }
@@ -215,8 +242,7 @@ export class RemoteReply implements Origin, Question {
   }
 
   settle(value: unknown): void {
-    this.#explanation?.cancel()
-    this.#answered = true
+    this.#end()
     if (this.guard === null) this.route.reply(this.#correlation, value, this)
     else this.guard(this.#sending(value))
   }
@@ -242,13 +268,20 @@ export class RemoteReply implements Origin, Question {
 
   #send(reason: WireReason, error: Error | null): void {
     this.waitLimit?.cancel()
-    this.#explanation?.cancel()
-    this.#answered = true
+    this.#end()
     const isHandlersRefusal = reason === 'refused' && this.#isHandled
     const marks = (this.#hasRunNoHandler ? NO_HANDLER_RAN : 0) | (isHandlersRefusal ? HANDLER_RAN : 0)
     this.route.fail(this.#correlation, reason, error, this, marks)
   }
+
+  #end(): void {
+    this.#explanation?.cancel()
+    this.#answered = true
+    if (this.#onAborted !== null) this.route.abortable.answered(this.#correlation)
+  }
 }
+
+function noTask(): void {}
 
 type Cause = [message: string, name: string, code: string | null, flags?: number, causes?: string]
 

@@ -13,7 +13,7 @@ import type { OpenLink } from '../peers/link.ts'
 import { FromPeer } from '../peers/peer.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import type { Remoting } from '../remoting.ts'
-import { heldLimitsIn, tracksReads } from '../wire/ask-contexts.ts'
+import { heldLimitsIn, isAbortable, tracksReads } from '../wire/ask-contexts.ts'
 import { type Envelope, Kind, type To } from '../wire/envelopes.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { hasCaller, readWithCaller } from '../wire/with-caller.ts'
@@ -101,6 +101,8 @@ export class Receiver {
       }
       case Kind.onlyReads:
         return void sender.onlyReads(envelope[1])
+      case Kind.abort:
+        return void link.route?.abortable.abort(envelope[1])
       case Kind.watch:
         return void this.#once(envelope[4], () => watches.watchedBy(envelope[1], envelope[2], envelope[3]))
       case Kind.unwatch:
@@ -174,6 +176,7 @@ export class Receiver {
     if (isTracked && target !== null && onlyReads(target.ref, name))
       this.#association.sender.answer([Kind.onlyReads, correlation], 0, null)
     const origin = new RemoteReply(target ?? this.#scope.nameOf(to), name, link.route, clock, correlation, ttlMs)
+    if (contexts !== undefined && isAbortable(contexts)) link.route.abortable.add(correlation, origin)
     this.#deliver(to, name, encoded, origin, false, contexts)
   }
 

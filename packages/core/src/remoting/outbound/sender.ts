@@ -10,6 +10,7 @@ import type { OpenLink } from '../peers/link.ts'
 import type { PeerScope } from '../peers/scope.ts'
 import { DIALECT, Feature, LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import {
+  type Abort,
   askOf,
   checkOfClient,
   type Envelope,
@@ -172,8 +173,7 @@ export class Sender {
 
   /** @param contexts of traces, if there are any @throws {NotSerializableError} */
   ask(to: To, target: Asked, name: string, payload: unknown, pending: PendingAsk, contexts?: Encoded): void {
-    this.#asks ??= new OpenAsks()
-    const correlation = this.#asks.add(pending)
+    const correlation = this.#open(pending)
     if (contexts === undefined && this.#tellNow(to, target, name, payload, pending, correlation)) return
     const encoded = this.#encode(to, name, payload)
     if (this.#association.isUnreachable) {
@@ -198,11 +198,10 @@ export class Sender {
       pending.undelivered('unreachable')
       return false
     }
-    this.#asks ??= new OpenAsks()
     const envelope =
       pending === null
         ? tellOf(to, WITH_CALLER, encoded, marked(contexts))
-        : askOf(to, WITH_CALLER, encoded, this.#asks.add(pending), 0, marked(contexts))
+        : askOf(to, WITH_CALLER, encoded, this.#open(pending), 0, marked(contexts))
     return this.#push(new OutgoingMessage(envelope, encoded.end - encoded.start, payload, target, pending, null, name))
   }
 
@@ -224,6 +223,23 @@ export class Sender {
     this.#offers.add(new OutgoingMessage(envelope, encoded.end - encoded.start, payload, target, null), offer)
     this.#flushOrLater()
     this.#association.queuedMore()
+  }
+
+  /** @returns the correlation of the ask */
+  #open(pending: PendingAsk): number {
+    this.#asks ??= new OpenAsks()
+    const correlation = this.#asks.add(pending)
+    if (pending.isAbortable) this.#passOnAbort(pending, correlation)
+    return correlation
+  }
+
+  /** An ask that still waits here is left out of its frame instead. */
+  #passOnAbort(pending: PendingAsk, correlation: number): void {
+    pending.whenAborted(() => {
+      const { links, peer } = this.#association
+      const isUnderstood = (links.terms.features & Feature.aborts) !== 0 && peer.role !== 'client'
+      if (pending.sent && this.#link !== null && isUnderstood) this.answer([Kind.abort, correlation], 0, null)
+    })
   }
 
   /** Finds the ask of an answer. Null if it is unknown. */
@@ -281,7 +297,7 @@ export class Sender {
     return this.log.resends === 0 && this.#wrote(this.#nextFrame.reply(correlation, value, question))
   }
 
-  answer(envelope: Answer | OnlyReads, sizeBytes: number, question: Question | null): void {
+  answer(envelope: Answer | OnlyReads | Abort, sizeBytes: number, question: Question | null): void {
     this.#queue.pushAnswer(envelope, sizeBytes, question)
     if (this.#queue.backlog.answersOverflow) this.#association.answersOverflow()
     else this.#flushOrLater()

@@ -15,7 +15,7 @@ import { toError } from '../../errors.ts'
 import type { TimerQueue } from '../../runtime/timer-queue.ts'
 import type { OutgoingAsk } from '../inbound/answers.ts'
 import type { Remoting } from '../remoting.ts'
-import { withHeldLimits, withReadTracking } from '../wire/ask-contexts.ts'
+import { withAbortable, withHeldLimits, withReadTracking } from '../wire/ask-contexts.ts'
 import type { To } from '../wire/envelopes.ts'
 import type { Association } from './association.ts'
 import { linkTrouble } from './link-trouble.ts'
@@ -227,9 +227,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     }
   }
 
-  #contextsOfAsk({ message, heldLimits, onRead }: OutgoingAsk): Encoded | undefined {
+  #contextsOfAsk({ message, heldLimits, onRead, isAbortable }: OutgoingAsk): Encoded | undefined {
     const traces = this.#contexts(message, 'ask')
-    const contexts = heldLimits?.length ? withHeldLimits(traces, heldLimits) : traces
+    const limits = heldLimits?.length ? withHeldLimits(traces, heldLimits) : traces
+    const contexts = isAbortable ? withAbortable(limits) : limits
     return onRead === undefined ? contexts : withReadTracking(contexts)
   }
 
@@ -269,6 +270,7 @@ class RelayedAsk extends PendingAsk {
     this.onRead = onRead
     this.#origin = origin
     this.#target = target
+    this.endWith(askIn(origin))
   }
 
   /** The asker's error names only the actor that has forwarded the ask, such as a balancer. */

@@ -1,4 +1,4 @@
-// An ask carries two contexts beside those of traces: its held limits, and a request to report a read.
+// An ask carries three contexts beside those of traces: its held limits, a request to report a read, and that it may be aborted.
 import { ContextKey } from '../../actor/cell/context-keys.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 
@@ -28,6 +28,15 @@ export function withReadTracking(contexts: Encoded | undefined): Encoded {
 
 export function tracksReads(contexts: Encoded): boolean {
   return contextOf(contexts, ContextKey.tracksReads) !== null
+}
+
+/** Announces the envelope `abort`, so that the receiver need not keep a list of all asks. */
+export function withAbortable(contexts: Encoded | undefined): Encoded {
+  return withContext(contexts, ContextKey.abortable, [])
+}
+
+export function isAbortable(contexts: Encoded): boolean {
+  return contextOf(contexts, ContextKey.abortable) !== null
 }
 
 /** @param content at most 255 bytes */

@@ -25,6 +25,8 @@ export const Feature = {
   waitReports: 256,
   /** A peer that is about to stop may send its waiting messages without credit. */
   finishing: 1024,
+  /** The abort of an ask follows it to its receiver. */
+  aborts: 2048,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -71,6 +73,7 @@ export const DIALECT: Dialect = {
     Feature.repliedErrors |
     Feature.roomReports |
     Feature.finishing |
+    Feature.aborts |
     NODE_FEATURES,
   messageBytes: MAX_MESSAGE_BYTES,
   frameBytes: MAX_MESSAGE_BYTES + BESIDE_BYTES,

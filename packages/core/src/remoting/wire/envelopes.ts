@@ -46,6 +46,8 @@ export const Kind = {
   onlyReads: 22,
   /** The sender is about to stop, and sends its waiting messages without credit. It repeats this behind the last one. */
   finishing: 23,
+  /** The caller has aborted an ask that was sent as abortable. Clients only send it. */
+  abort: 24,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -71,6 +73,7 @@ export type Envelope =
     ]
   | readonly [kind: typeof Kind.reply, correlation: number, payload: Encoded]
   | OnlyReads
+  | Abort
   | readonly [
       kind: typeof Kind.failure,
       correlation: number,
@@ -119,6 +122,7 @@ export type Packet = readonly [
   bytes: Encoded,
 ]
 
+export type Abort = readonly [kind: typeof Kind.abort, correlation: number]
 export type OnlyReads = readonly [kind: typeof Kind.onlyReads, correlation: number]
 export type Tell = Extract<Envelope, readonly [typeof Kind.tell, ...unknown[]]>
 export type Ask = Extract<Envelope, readonly [typeof Kind.ask, ...unknown[]]>

@@ -84,7 +84,7 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1, 1, 0]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1, 0, 1, 3, 5, 5, 4, 1, 1, 0, 1]
 /** Kinds with an optional number at the end. */
 const NUMBERED: ReadonlySet<number> = new Set([
   Kind.failure,
@@ -130,6 +130,7 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
     case Kind.idle:
     case Kind.receipt:
     case Kind.onlyReads:
+    case Kind.abort:
       return [kind, readNumber()]
     case Kind.room:
       return [Kind.room, readNumber(), readNumber(), readNumber(), readNumber()]

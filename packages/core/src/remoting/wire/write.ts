@@ -259,7 +259,7 @@ type Field = number | string | null | Encoded
 function write(envelope: Envelope): void {
   const kind = envelope[0]
   block[at++] = 0x80 | envelope.length
-  block[at++] = kind
+  writeNumber(kind)
   const hasName = kind === Kind.tell || kind === Kind.ask || kind === Kind.offer
   let next = 1
   if (hasName || kind === Kind.watch) writeTo(envelope[next++] as To)
