@@ -49,7 +49,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['a singleton that moves loses no message (law 16)', 'singleton-handover'],
   ['a message from a producer is handled once and in order while the consumer runs', 'delivery'],
   ['a published message reaches each subscriber at most once, and all of them after all faults', 'topics'],
-  ['a request gets its own answer and runs once, wherever its actor runs (laws 25 to 28)', 'actor-programs'],
+  ['a request gets its own answer and runs once, wherever its actor runs (laws 25 to 30)', 'actor-programs'],
   ['a balancer loses no acknowledged request, and repeats only idempotent ones', 'balancers'],
   [
     'a distributed cache answers no value older than an earlier one, or than an acknowledged change',

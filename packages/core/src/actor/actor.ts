@@ -59,9 +59,8 @@ type WithThis<H> = H & ThisType<H>
 export interface ActorOptions<P> {
   /**
    * Messages that do not wait for a handler whose promise is pending: questions that only read. They may overtake
-   * what was sent before them. Such a handler has `ctx.reply`, `ctx.forward`, `ctx.replyError` and `ctx.stash` for
-   * its own message before its first await only. A bounded or priority mailbox keeps back those that were queued in
-   * it before the handler began. Default: none.
+   * what was sent before them. A bounded or priority mailbox keeps back those that were queued in it before the handler
+   * began. Default: none.
    *
    * After an await, `ctx.ask` cannot tell concurrent handlers apart, and works like `ref.ask`.
    * With a bounded mailbox, at most 128 messages can bypass a pending handler at once.

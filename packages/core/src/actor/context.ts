@@ -178,7 +178,7 @@ export interface Context<P> {
    * @throws {InvalidOptionError} for a ref to any other actor; for options that are wrong also {@link UnknownOptionError}
    */
   stop(ref?: AnyRef, options?: StopOptions): void
-  /** Runs when this incarnation ends, after its children are gone; the last one added runs first. */
+  /** Runs when this incarnation ends, after its children are gone; the last one added runs first. After that end it runs immediately. */
   onStop(cleanup: () => void | Promise<void>): void
 
   /**
@@ -251,7 +251,7 @@ export interface Context<P> {
   /**
    * Sets the present message aside, with whoever asked: the handler's result is no answer, return this one's.
    * An ask whose time is over while it is there is not handled. What is in the stash when the actor restarts goes
-   * back to the mailbox, when it stops to the dead letters; ticks and notices of the incarnation end with it.
+   * back to the mailbox. A graceful stop waits for its asks, and then makes dead letters of the rest. Ticks and notices of the incarnation end with it.
    *
    * @throws {StashFullError} beyond `stashCapacity` of the actor's options, 1,000 by default
    * @throws {NoMessageError} outside of a handler, or for a message that was set aside before
@@ -270,11 +270,11 @@ export interface Context<P> {
    * the error, or fails the actor if there is none. The reply that the calling handler has deferred then fails too.
    */
   pipe<T>(work: Promise<T>, name: NameAccepting<P, T>, onError?: NameAccepting<P, Error>): void
-  /** Takes over the answer to the present message: give it later, from anywhere in this incarnation. */
+  /** Takes over the answer to the current message. Return the result, and settle it later, from anywhere in this incarnation. */
   reply<R>(): Deferred<R>
   /**
-   * Answers the present message with an error, without failing. The caller gets the error's name, code and message. A numeric
-   * code arrives as a string.
+   * Answers the present message with an error, without failing. Return the result. The caller gets the error's name, code and
+   * message. A numeric code arrives as a string.
    */
   replyError(error: unknown): Forwarded
   /** Hands the present message on; whoever asked gets the answer from there. Return the result. @throws {NoMessageError} */

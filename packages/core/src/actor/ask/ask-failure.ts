@@ -7,10 +7,9 @@ import type { AbandonReason, Origin } from './origin.ts'
 const CAUSE: unique symbol = Symbol.for('troupe.relayed')
 
 /**
- * Marks the failure of an ask that an actor has made for its own asker, and changes nothing else. Given to
- * `ctx.replyError` or to `reject` of a deferred reply, it reaches that asker with the same `outcome` and `reason`. Without it
- * `not-sent` becomes `failed`; `unknown` stays. Only for actors that do nothing else with a request: after work of their own
- * `not-sent` would be wrong. Balancers, pools, groups, nodes and caches already relay failures this way.
+ * Marks the failure of an ask that an actor has made for its own asker. Given to `ctx.replyError` or to `reject` of a deferred
+ * reply, it reaches that asker with the same `reason` and cause, instead of as a refusal. The outcome stays too, except that
+ * `not-sent` becomes `unknown` once a handler of the user has run.
  *
  * @param cause says more than `error` where nobody has answered, such as why no other actor was asked
  * @returns `error`, be it the failure of an ask or not

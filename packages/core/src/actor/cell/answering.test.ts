@@ -21,7 +21,7 @@ async function twoAtOnce(end, others = () => ({})) {
   return { ends: await ends, lines }
 }
 
-test('a reply that is deferred after an await answers the request of its own handler (law 25)', async (t) => {
+test('a reply that is deferred after an await answers the request of its own handler (law 29)', async (t) => {
   const { ends } = await twoAtOnce((ctx, name, runtime) => {
     const reply = ctx.reply()
     void timePasses(runtime, 30).then(() => reply.resolve(name))
@@ -30,7 +30,7 @@ test('a reply that is deferred after an await answers the request of its own han
   t.deepEqual(ends, ['a', 'b'])
 })
 
-test('a reply that is given before its handler returns it arrives (law 25)', async (t) => {
+test('a reply that is given before its handler returns it arrives (law 29)', async (t) => {
   const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
     const reply = ctx.reply()
     reply.resolve(name)
@@ -41,7 +41,7 @@ test('a reply that is given before its handler returns it arrives (law 25)', asy
   t.deepEqual(ends, ['a', 'b'])
 })
 
-test('replyError after an await refuses the request of its own handler, also through a finally that waits (law 25)', async (t) => {
+test('replyError after an await refuses the request of its own handler, also through a finally that waits (law 29)', async (t) => {
   const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
     if (name === 'a') return name
     try {
@@ -53,13 +53,13 @@ test('replyError after an await refuses the request of its own handler, also thr
   t.deepEqual(ends, ['a', 'failed: revoked'])
 })
 
-test('forward after an await passes on the message of its own handler (law 25)', async (t) => {
+test('forward after an await passes on the message of its own handler (law 29)', async (t) => {
   const echo = actor('echo', () => ({ get: ({ name }) => `echo ${name}` }))
   const { ends } = await twoAtOnce((ctx) => ctx.forward(ctx.spawn(echo)))
   t.deepEqual(ends, ['echo a', 'echo b'])
 })
 
-test('stash after an await keeps the message of its own handler (law 25)', async (t) => {
+test('stash after an await keeps the message of its own handler (law 29)', async (t) => {
   const seen = new Set()
   const { ends } = await twoAtOnce(
     (ctx, name) => {
@@ -85,7 +85,7 @@ test('a message that is stashed after an await is not left behind by an unstash 
   t.deepEqual(ends, ['a', 'b'])
 })
 
-test('a refusal that no handler returns lets no request pass that it may have been meant for (law 25)', async (t) => {
+test('a refusal that no handler returns lets no request pass that it may have been meant for (law 29)', async (t) => {
   const { ends, lines } = await twoAtOnce((ctx, name) => {
     if (name === 'b') ctx.replyError(new Error('revoked'))
     return 'allowed'
@@ -94,7 +94,7 @@ test('a refusal that no handler returns lets no request pass that it may have be
   t.regex(lines.join(), /error .*ctx\.replyError .*return its result/)
 })
 
-test('work that outlives its handler cannot answer the next request (law 25)', async (t) => {
+test('work that outlives its handler cannot answer the next request (law 29)', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({
     statement({ user, ms }) {
@@ -141,7 +141,7 @@ test('a pipe that rejects before its handler has returned the reply fails that r
   t.regex(await end, /^failed: .*declined$/)
 })
 
-test('an ask that a handler has forwarded to a full or stopped actor ends as unknown (law 26)', async (t) => {
+test('an ask that a handler has forwarded to a full or stopped actor ends as unknown (law 27)', async (t) => {
   const { runtime, system } = await world()
   const printer = actor('printer', () => ({ print: () => timePasses(runtime, 10) }))
   const [full, stopped] = [system.spawn(printer, { mailbox: bounded({ capacity: 1 }) }), system.spawn(printer)]

@@ -17,7 +17,7 @@ const DEFERRALS = {
 }
 
 for (const [how, defer] of Object.entries(DEFERRALS)) {
-  test(`a graceful stop waits for a reply that comes by ${how}, and refuses new asks (law 27)`, async (t) => {
+  test(`a graceful stop waits for a reply that comes by ${how}, and refuses new asks (law 30)`, async (t) => {
     const { runtime, system } = await world()
     const setup = (ctx) => ({
       async work(ms) {
@@ -44,7 +44,7 @@ for (const [how, defer] of Object.entries(DEFERRALS)) {
   })
 }
 
-test('a graceful stop finishes stashed asks, and those that were forwarded to a child (law 27)', async (t) => {
+test('a graceful stop finishes stashed asks, and those that were forwarded to a child (law 30)', async (t) => {
   const { runtime, system } = await world()
   const printer = actor('printer', () => ({ work: (n) => timePasses(runtime, 10).then(() => n) }))
   const setup = (ctx) => {
@@ -68,7 +68,7 @@ test('a graceful stop finishes stashed asks, and those that were forwarded to a 
   t.deepEqual(await ends, [1, 2, 3])
 })
 
-test('an actor that stops itself finishes its pipes, and handles no further tell (law 27)', async (t) => {
+test('an actor that stops itself finishes its pipes, and handles no further tell (law 30)', async (t) => {
   const { runtime, system } = await world()
   const bids = []
   const setup = (ctx) => ({
@@ -95,7 +95,7 @@ test('an actor that stops itself finishes its pipes, and handles no further tell
   t.deepEqual(bids, [])
 })
 
-test('a reply that never comes delays a stop by its timeout, and costs no actor its cleanup (law 27)', async (t) => {
+test('a reply that never comes delays a stop by its timeout, and costs no actor its cleanup (law 30)', async (t) => {
   const { runtime, system, events } = await world()
   const saved = []
   const saving = (ctx) => {
@@ -115,7 +115,7 @@ test('a reply that never comes delays a stop by its timeout, and costs no actor 
   t.deepEqual(events, [])
 })
 
-test('a stop does not wait for a reply whose caller has given up, or whose work it has aborted (law 27)', async (t) => {
+test('a stop does not wait for a reply whose caller has given up, or whose work it has aborted (law 30)', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({
     poll: () => ctx.reply(),
@@ -135,7 +135,7 @@ test('a stop does not wait for a reply whose caller has given up, or whose work 
   t.true((await stopped) <= 150)
 })
 
-test('a failed pipe fails its reply during a stop too (law 27)', async (t) => {
+test('a failed pipe fails its reply during a stop too (law 30)', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({
     sell() {
