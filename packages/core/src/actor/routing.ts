@@ -1,13 +1,13 @@
 /** What the routers of `@troupe/strategies` need from the runtime, so that a queue of their own behaves like a mailbox. */
 import { type Caller, CallerTell } from './ask/caller.ts'
 import type { Cell } from './cell/cell.ts'
-import { turnEnded } from './cell/lifecycle.ts'
+import { reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import { outletChanged } from './cell/offers.ts'
 import type { AnyActor } from './context.ts'
 import type { DeadLetterReason } from './dead-letter.ts'
 import type { AnyRef } from './ref.ts'
-import { isStopping, timeToStopMs } from './stopping.ts'
+import { isStopping } from './stopping.ts'
 
 /** Marks an actor whose handlers only pass messages on. It handles its mailbox before any stop, which takes no time. */
 export function asRouter<A extends AnyActor>(definition: A): A {
@@ -23,7 +23,7 @@ export interface Backlog {
 }
 
 const POLL_MS = 10
-/** The backlog's share of the stop timeout. The rest is for running handlers, and for cleanups. */
+/** The backlog's share of the stop timeout. The rest is for the handlers that have begun by then. */
 const BACKLOG_SHARE = 0.8
 
 /**
@@ -33,7 +33,7 @@ const BACKLOG_SHARE = 0.8
  */
 export function finishBeforeStop(self: AnyRef, backlog: Backlog): () => void {
   const cell = cellOf(self)
-  const { timers, runtime } = cell.host
+  const { timers, runtime, stopPhases } = cell.host
   const life = cell.ownLife
   let dueMs: number | undefined
   let poll: { cancel(): void } | undefined
@@ -43,10 +43,13 @@ export function finishBeforeStop(self: AnyRef, backlog: Backlog): () => void {
     life.delaysStop = null
     backlog.close()
   }
-  life.delaysStop = (isDrain) => {
+  const hasTime = (): boolean => {
     const nowMs = runtime.clock.now()
-    dueMs ??= nowMs + BACKLOG_SHARE * (timeToStopMs(self) ?? 0)
-    if (backlog.isFinished(isDrain) || nowMs >= dueMs) {
+    dueMs ??= nowMs + BACKLOG_SHARE * reserveTimeForRequests(cell)
+    return nowMs < dueMs && !stopPhases.isUrgent
+  }
+  life.delaysStop = (isDrain) => {
+    if (backlog.isFinished(isDrain) || !hasTime()) {
       close()
       return false
     }

@@ -245,7 +245,7 @@ function step(cell: Cell): void {
   if (ending === null || ending.phase !== WINDING) return
   // A setup or a handler that stops its own actor becomes pending only after `windOn`.
   if (cell.isSettingUp || cell.busy) limitEnding(cell, ending)
-  if (cell.busy || isDelayed(cell, ending) || awaitsRequests(cell, ending)) return
+  if (cell.busy || cell.life?.delaysStop?.(ending.draining) === true || awaitsRequests(cell, ending)) return
   const child = nextToEnd(cell)
   if (child !== null) {
     // It stays listed until it is gone: its end brings the next signal.
@@ -260,13 +260,6 @@ function step(cell: Cell): void {
   limitEnding(cell, ending)
   // Ignore cleanups that finish after their timeout: their incarnation has ended.
   void cleaning.then(() => incarnation === cell.incarnation && post(cell, 'cleaned-up'))
-}
-
-function isDelayed(cell: Cell, ending: Ending): boolean {
-  const delaysStop = cell.life?.delaysStop ?? null
-  if (delaysStop === null) return false
-  limitEnding(cell, ending)
-  return delaysStop(ending.draining)
 }
 
 /** Lets a stopping actor handle the messages that its open requests need. @returns false once none is left, or their time is over */
@@ -294,6 +287,8 @@ export function reserveTimeForRequests(cell: Cell): number {
   let dueMs = Number.POSITIVE_INFINITY
   for (const stopping of endingsOf(cell)) {
     const ending = stopping.ending!
+    // The cleanups of a killed actor start after its end.
+    if (ending.phase === OVER) return 0
     if (ending.requestsDueMs === null) {
       const leftMs = ending.limit === null ? timeToStopMs(stopping) : timers.remainingMs(ending.limit)
       ending.requestsDueMs = nowMs + leftMs
