@@ -302,10 +302,10 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload))
   }
 
-  /** Whether a handler is pending, and the running code is not the start of one. */
+  /** Whether a handler is pending, and the running code is not the start of one. A router has only one, and asks in place of its reply. */
   protected get isAfterAwait(): boolean {
     const cell = this.#cell
-    return cell.dispatcher.running !== cell && countPending(cell) > 0
+    return cell.dispatcher.running !== cell && countPending(cell) > 0 && cell.actor.isRouter !== true
   }
 
   /** Applies a call to the current message, or after an await to that of the handler that returns the result. */
