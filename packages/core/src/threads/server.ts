@@ -166,6 +166,8 @@ class Request extends PortOrigin {
   readonly #dueMs: number | null
   #startedMs: number | null = null
   #hasEnded = false
+  /** The stopping actor has not started it, and leaves it to the proxy. */
+  #isTakenBack = false
   #onAborted: AbortTasks | null = null
 
   constructor(server: Server, id: number, name: string, dueMs: number | null) {
@@ -203,6 +205,7 @@ class Request extends PortOrigin {
 
   /** The actor is ready for its next message. */
   handled(): void {
+    if (this.#isTakenBack) return
     const { link, progress } = this.#server
     if (this.#startedMs !== null) progress.recordDuration(link.nowMs() - this.#startedMs)
     if (this.#dueMs === null) this.drop()
@@ -226,8 +229,8 @@ class Request extends PortOrigin {
   override undelivered(reason: DeadLetterReason, cause?: Error): boolean {
     if (this.#hasEnded) return true
     // The thread is about to exit, and the proxy then takes back the requests that have not started.
-    const isTakenBack = (reason === 'stopped' || reason === 'stopping') && this.#startedMs === null
-    return !isTakenBack && super.undelivered(reason, cause)
+    this.#isTakenBack = (reason === 'stopped' || reason === 'stopping') && this.#startedMs === null
+    return !this.#isTakenBack && super.undelivered(reason, cause)
   }
 
   remainingMs(): number | null {
