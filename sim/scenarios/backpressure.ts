@@ -26,8 +26,8 @@ const Host = protocol<Host>('sim.stages')
 /** History note of a round. */
 interface Step {
   readonly round: string
-  readonly what: 'began' | 'accepted' | 'handled' | 'observed' | 'completed' | 'lost' | 'failed' | 'returned'
-  /** The item. For `lost` it is the reported number, and for `returned` a round trip in ms. */
+  readonly what: 'began' | 'accepted' | 'handled' | 'observed' | 'completed' | 'lost' | 'gap' | 'failed' | 'returned'
+  /** The item. For `lost` it is the sum of all reported gaps, for `gap` the first one, and for `returned` a round trip in ms. */
   readonly n: number | null
 }
 
@@ -58,10 +58,17 @@ async function play(node: SimulatedNode, system: ActorSystem, host: Ref<Host>, r
     node.note('step', { round, what, n } satisfies Step)
   const ref = await host.ask('open', round, { timeoutMs: 1_000 })
   note('began')
-  observe(system, ref, 'items').subscribe({
+  let lost: number | null = 0
+  const onLost = ({ count }: ValuesLostError): void => {
+    lost = lost === null || count === null ? null : lost + count
+  }
+  observe(system, ref, 'items', node.random.below(2) === 0 ? { onLost } : {}).subscribe({
     next: (n) => note('observed', n),
-    complete: () => note(system.stopped ? 'failed' : 'completed'),
-    error: (error) => (error instanceof ValuesLostError ? note('lost', error.count) : note('failed')),
+    complete() {
+      if (system.stopped) note('failed')
+      else note(lost === 0 ? 'completed' : 'lost', lost)
+    },
+    error: (error) => (error instanceof ValuesLostError ? note('gap', error.count) : note('failed')),
   })
   const timeRoundTrip = (): void => {
     const fromMs = system.clock.now()
@@ -135,6 +142,7 @@ function wrongWith(steps: readonly Step[], published: number): string | null {
     if (ahead > maxAhead) return `the producer is ${ahead} items ahead`
     if (what === 'completed' && missing > 0) return `the stream has completed without ${missing} values`
     if (what === 'lost' && n !== null && n !== missing) return `the stream lacks ${missing} values, and reports ${n}`
+    if (what === 'gap' && n !== null && n > missing) return `the stream lacks ${missing} values, and reports ${n}`
   }
   return null
 }
@@ -169,7 +177,7 @@ export const backpressure = scenario({
       const open = new Set<string>()
       for (const { round, what } of steps) {
         if (what === 'began' && round.startsWith(`${run} `)) open.add(round)
-        if (what === 'completed' || what === 'lost' || what === 'failed') open.delete(round)
+        if (what === 'completed' || what === 'lost' || what === 'gap' || what === 'failed') open.delete(round)
       }
       if (open.size > 0) throw new Error(`the streams of the rounds ${[...open]} have not ended`)
     }

@@ -225,7 +225,8 @@ test('a node that restarts after a crash logs no refusal when it sends to its fo
   await world.advance(100)
   on('a').findAll(Sink)[0].tell('take', 1)
   await world.advance(30_000)
-  t.deepEqual(warnings, [])
+  t.is(warnings.length, 1)
+  t.regex(warnings[0], /^"take" .* is a dead letter \(node-down\)/)
 })
 
 test('a node warns of a running member that announces the same address', async (t) => {
