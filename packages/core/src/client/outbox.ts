@@ -1,7 +1,7 @@
 import type { Origin } from '../actor/ask/origin.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../remoting/outbound/lanes.ts'
-import { CLIENT_BUDGET_BYTES, OVERHEAD_BYTES } from '../remoting/wire/budget.ts'
+import { BACKLOG_SHARE, CLIENT_BUDGET_BYTES, OVERHEAD_BYTES } from '../remoting/wire/budget.ts'
 import { Ring } from '../runtime/ring.ts'
 import { hasNumber } from './inbox.ts'
 import type { Page } from './page.ts'
@@ -101,7 +101,8 @@ export function outbox(): Outbox {
       return waiting.size + held.size === 0 && large === null
     },
     push(item) {
-      if (item.asker !== undefined && out.usedBytes + sizeOf(item) > CLIENT_BUDGET_BYTES) return false
+      const maxBytes = CLIENT_BUDGET_BYTES * (held.has(item.to) ? BACKLOG_SHARE : 1)
+      if (item.asker !== undefined && out.usedBytes + sizeOf(item) > maxBytes) return false
       out.usedBytes += sizeOf(item)
       waiting.push(item)
       return true

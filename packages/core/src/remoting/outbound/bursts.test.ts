@@ -90,7 +90,8 @@ for (const way of WAYS) {
   slowTest(`${way}: a tell beyond the budget returns false, and is a logged dead letter (law 28)`, async (t) => {
     const { world, from, warnings, sinks } = await connected(t, way)
     const { ref } = await sinks(1, { pauseMs: 1_000 })
-    const fitting = Math.floor(((way === 'node to node' ? 256 : 96) * MIB) / 1_000_300)
+    // A page knows of a backlog only after the turn.
+    const fitting = Math.floor(({ 'node to node': 224, 'node to page': 84, 'page to node': 96 }[way] * MIB) / 1_000_220)
     t.is(burst(ref, fitting + 20, new Uint8Array(1_000_000)), fitting)
     t.is(eventsOf(from, 'dead-letter').length, 20)
     t.is(warnings.filter((line) => line.includes('outbound-full')).length, 5)

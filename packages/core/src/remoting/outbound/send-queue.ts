@@ -1,7 +1,7 @@
 import { Ring } from '../../runtime/ring.ts'
 import type { Scheduler } from '../../runtime/runtime.ts'
 import type { Traffic } from '../peers/peer.ts'
-import { OVERHEAD_BYTES } from '../wire/budget.ts'
+import { BACKLOG_SHARE, OVERHEAD_BYTES } from '../wire/budget.ts'
 import { LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'
 import { ENVELOPE_BYTES, type Envelope, type SystemEnvelope } from '../wire/envelopes.ts'
 import { AskLimit } from './ask-limit.ts'
@@ -127,8 +127,11 @@ export class SendQueue {
 
   /** @returns false if the message exceeds the budget, or the limit for asks */
   push(message: OutgoingMessage): boolean {
-    if (message.pending !== null && !this.#askLimit.admits(this.lanes.known(message.to))) return false
-    if (this.usedBytes + message.payloadBytes + OVERHEAD_BYTES > this.#budgetBytes()) return false
+    const lane = this.lanes.known(message.to)
+    if (message.pending !== null && !this.#askLimit.admits(lane)) return false
+    const hasBacklog = lane !== null && lane.queuedBytes + OVERHEAD_BYTES * lane.queued >= BULK_BYTES
+    const maxBytes = this.#budgetBytes() * (hasBacklog ? BACKLOG_SHARE : 1)
+    if (this.usedBytes + message.payloadBytes + OVERHEAD_BYTES > maxBytes) return false
     // Without a link, no lane copies it.
     if (this.#items.size >= CROWDED_LANE) message.compact()
     this.#queue(message, this.lanes.of(message.to))

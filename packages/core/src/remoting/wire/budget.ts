@@ -6,6 +6,9 @@ export const NODE_BUDGET_BYTES: number = 256 * 1024 * 1024
 /** Between a client and its server, in each direction. */
 export const CLIENT_BUDGET_BYTES: number = 96 * 1024 * 1024
 
+/** The share of a budget that actors with a backlog may use. The rest keeps them from blocking the messages to other actors. */
+export const BACKLOG_SHARE: number = 7 / 8
+
 /** Each message counts as its payload plus this much. */
 export const OVERHEAD_BYTES = 200
 
