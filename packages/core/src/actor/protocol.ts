@@ -123,8 +123,11 @@ export interface Deferred<T> {
   reject(error: unknown): void
 }
 
+/** A result of `ctx` that stands for one message's answer, and so is never an answer itself. */
+export class StandsForAnswer {}
+
 /** The result of a handler that has not answered: it has forwarded, refused or stashed the message. */
-export class Forwarded {
+export class Forwarded extends StandsForAnswer {
   static readonly instance: Forwarded = new Forwarded()
   /** No plain {} is of this type. Public, because a private member would keep out the type of another copy of Troupe. */
   readonly isForwarded: true = true

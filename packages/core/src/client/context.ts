@@ -41,7 +41,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { path, uid } = ref
   const { clock, random } = page.runtime
   const log = page.log(path)
-  const late = new LateAnswers<QueuedMessage>(path, (error) => log.error(error.message))
+  const late = new LateAnswers<QueuedMessage>(ref, (error) => log.error(error.message))
   const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), tasks: 0, owed: new Set(), late }
   cell.life = life
   const isLive = (): boolean => cell.life === life

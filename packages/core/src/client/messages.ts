@@ -1,4 +1,5 @@
 import { failFor, interruptionOf } from '../actor/ask/ask-failure.ts'
+import { answerWith } from '../actor/ask/late-answers.ts'
 import { promiseOf } from '../actor/cell/promise-of.ts'
 import { CHILD_FAILED } from '../actor/protocol.ts'
 import { MailboxFullError, toError } from '../errors.ts'
@@ -156,8 +157,9 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
   }
   const { origin } = queued
   queued.origin = null
-  if (!error) origin?.settle(value)
-  else {
+  if (!error) {
+    if (origin) answerWith(origin, value, cell.ref)
+  } else {
     const interruption = interruptionOf(error, origin, cell.life?.abort.signal)
     if (interruption === null) {
       if (origin) failFor(origin, error)

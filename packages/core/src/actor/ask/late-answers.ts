@@ -1,6 +1,6 @@
 // Both runtimes use this file.
 import { NoMessageError } from '../../errors.ts'
-import { type Deferred, Forwarded } from '../protocol.ts'
+import { type Deferred, Forwarded, StandsForAnswer } from '../protocol.ts'
 import type { Origin } from './origin.ts'
 
 /** The message of a handler that has ended. */
@@ -39,7 +39,7 @@ interface HeldAnswer {
  * A call that nobody returns may be a refusal. No request that it may have been meant for is answered as if it had not happened.
  */
 export class LateAnswers<M extends EndedMessage> {
-  readonly #path: string
+  readonly #owner: { readonly path: string }
   readonly #onUnreturned: (error: Error) => void
   /** By their results, the oldest first. */
   readonly #open = new Map<unknown, Call<M>>()
@@ -49,8 +49,8 @@ export class LateAnswers<M extends EndedMessage> {
   /** The turn of the latest call. */
   #latestTurn = 0
 
-  constructor(path: string, onUnreturned: (error: Error) => void) {
-    this.#path = path
+  constructor(owner: { readonly path: string }, onUnreturned: (error: Error) => void) {
+    this.#owner = owner
     this.#onUnreturned = onUnreturned
   }
 
@@ -111,12 +111,16 @@ export class LateAnswers<M extends EndedMessage> {
     for (const held of this.#held) {
       if (held.lastCall >= oldestOpenCall) return
       this.#held.delete(held)
-      held.origin.settle(held.value)
+      answerWith(held.origin, held.value, this.#owner)
     }
   }
 
   #unreturned({ name, number, turn }: Call<M>): void {
-    const error = new NoMessageError(this.#path, `ctx.${name}`, 'after an await, return its result from the handler')
+    const error = new NoMessageError(
+      this.#owner.path,
+      `ctx.${name}`,
+      'after an await, return its result from the handler',
+    )
     this.#onUnreturned(error)
     for (const held of this.#held) {
       if (held.turn > turn || held.lastCall < number) continue
@@ -124,6 +128,13 @@ export class LateAnswers<M extends EndedMessage> {
       held.origin.fail(error, 'handler')
     }
   }
+}
+
+/** Answers a request with its handler's result. The deferred reply or the refusal of another request would pass for a value. */
+export function answerWith(origin: Origin, result: unknown, actor: { readonly path: string }): void {
+  if (!(result instanceof StandsForAnswer) || origin.remainingMs() === null) return void origin.settle(result)
+  const wayOut = 'the handler has returned that of another message; call ctx once for each request'
+  origin.fail(new NoMessageError(actor.path, 'a deferred reply, a refusal or a forward', wayOut), 'handler')
 }
 
 /**
@@ -138,10 +149,10 @@ export function lateReply(): readonly [reply: Deferred<unknown>, bind: (bound: D
     if (target === undefined) early ??= outcome
     else outcome(target)
   }
-  const reply: Deferred<unknown> = {
-    resolve: (value) => settle((bound) => bound.resolve(value)),
-    reject: (error) => settle((bound) => bound.reject(error)),
-  }
+  const reply = Object.assign(new StandsForAnswer(), {
+    resolve: (value: unknown) => settle((bound) => bound.resolve(value)),
+    reject: (error: unknown) => settle((bound) => bound.reject(error)),
+  })
   const bind = (bound: Deferred<unknown>): void => {
     target = bound
     early?.(bound)

@@ -94,6 +94,18 @@ test('a refusal that no handler returns lets no request pass that it may have be
   t.regex(lines.join(), /error .*ctx\.replyError .*return its result/)
 })
 
+test('the refusal or the deferred reply of another request is no answer (law 29)', async (t) => {
+  for (const call of [(ctx) => ctx.replyError(new Error('revoked')), (ctx) => ctx.reply()]) {
+    let shared = null
+    const { ends } = await twoAtOnce((ctx) => {
+      shared ??= call(ctx)
+      shared.reject?.(new Error('revoked'))
+      return shared
+    })
+    t.deepEqual(ends, ['failed: NO_MESSAGE', 'failed: revoked'])
+  }
+})
+
 test('work that outlives its handler cannot answer the next request (law 29)', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({

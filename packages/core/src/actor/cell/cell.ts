@@ -6,6 +6,7 @@ import { currentScope } from '../../runtime/scope.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { type Circumstances, IN_A_TURN } from '../../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../../supervision/states.ts'
+import { answerWith } from '../ask/late-answers.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
 import type { PendingOffer } from '../ask/offer.ts'
 import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
@@ -198,7 +199,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   answer(result: unknown): void {
     const { origin } = this
     this.origin = null
-    if (origin !== null) origin.settle(result)
+    if (origin !== null) answerWith(origin, result, this)
   }
 
   // Identity

@@ -4,6 +4,7 @@ import type { Mailbox } from '../../mailbox/mailbox.ts'
 import { TURN_MESSAGES } from '../../runtime/dispatcher.ts'
 import { RenewedSet } from '../../runtime/renewed.ts'
 import { RUNNING } from '../../supervision/states.ts'
+import { answerWith } from '../ask/late-answers.ts'
 import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
@@ -126,7 +127,7 @@ function runTurn(cell: Cell, queued: Head, payload: unknown): void {
   const promise = promiseOf(result)
   if (promise !== null) return void awaitTurn(cell, promise, head, answerTo)
   if (failure !== null) return void turnFailed(cell, head, answerTo, failure)
-  answerTo?.settle(result)
+  if (answerTo !== null) answerWith(answerTo, result, cell)
   cell.host.hooks?.handled(head, null)
 }
 

@@ -10,7 +10,7 @@ import { LateAnswers } from '../ask/late-answers.ts'
 import { askIn, isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
 import { asReplied } from '../ask/replied.ts'
 import type { Logger } from '../logger.ts'
-import type { Deferred } from '../protocol.ts'
+import { type Deferred, StandsForAnswer } from '../protocol.ts'
 import type { ActorRef } from '../ref.ts'
 import { ActorTimer } from '../timer.ts'
 import type { Terminated, Watcher } from '../watcher.ts'
@@ -139,7 +139,7 @@ export class Resources {
   }
 
   get ownLateAnswers(): LateAnswers<Message> {
-    this.lateAnswers ??= new LateAnswers(this.#cell.path, (error) => this.log.error(error.message))
+    this.lateAnswers ??= new LateAnswers(this.#cell, (error) => this.log.error(error.message))
     return this.lateAnswers
   }
 
@@ -255,12 +255,13 @@ export class CleanUps {
 }
 
 /** An answer taken over by `ctx.reply()`. */
-export class OwedReply implements Deferred<unknown> {
+export class OwedReply extends StandsForAnswer implements Deferred<unknown> {
   readonly #cell: Cell
   #origin: Origin | null
   readonly #onEnd: () => void
 
   constructor(cell: Cell, origin: Origin | null, onEnd: () => void) {
+    super()
     this.#cell = cell
     this.#origin = origin
     this.#onEnd = onEnd

@@ -3,6 +3,7 @@ import { HandlerOverdueError, toError } from '../../errors.ts'
 import { BY_WORK } from '../../supervision/judge.ts'
 import { RUNNING } from '../../supervision/states.ts'
 import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure.ts'
+import { answerWith } from '../ask/late-answers.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
 import { type Head, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
@@ -78,7 +79,7 @@ export function turnResolved(cell: Cell, message: Message, value: unknown): void
   }
   const { head, origin } = message
   if (origin?.remainingMs() === 0) countExpiredInHandler(cell, origin)
-  origin?.settle(value)
+  if (origin !== null) answerWith(origin, value, cell)
   if (head !== null) cell.host.hooks?.handled(head, null)
   sweepLateAnswers(cell)
 }
