@@ -72,9 +72,42 @@ async function joinReleased(t, released, minMembers) {
   t.is(updated.members.length, 2)
 }
 
+/** Replaces the members of a singleton one by one, with a burst to it in each step. */
+async function updateSingleton(t, from, to) {
+  const members = []
+  const got = []
+  let running = 0
+  const start = async ({ actor, createSystem, singleton, webSocketTransport }) => {
+    const seeds = members.map(({ system }) => system.address)
+    const membership = { minMembers: 1, stableAfterMs: 600_000 }
+    const transport = webSocketTransport({ port: 0 })
+    const system = await createSystem({ ...PATIENT, name: 'member', transport, seeds, membership })
+    t.teardown(() => system.stop())
+    const desk = actor('desk', (ctx) => {
+      t.is(++running, 1)
+      ctx.onStop(() => void running--)
+      return { put: (n) => got.push(n), count: () => got.length }
+    })
+    const ref = singleton(system, { name: 'desk', service: () => desk })
+    members.push({ system, ref })
+    await system.ready({ members: members.length, timeoutMs: 60_000 })
+    await ref.ask('count')
+    return ref
+  }
+  await start(from)
+  await start(from)
+  for (let step = 1; step <= 2; step++) {
+    const ref = await start(to)
+    const stopped = members.shift().system.stop()
+    for (const n of NUMBERS) ref.tell('put', n)
+    await stopped
+    t.is(await ref.ask('count'), step * NUMBERS.length)
+  }
+}
+
 for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE])
   test.serial(
-    `nodes and pages of ${commit} exchange offers and streams with this version, in both directions, and accept a new member`,
+    `nodes and pages of ${commit} exchange offers and streams with this version, in both directions, accept a new member, and hand over a singleton`,
     async (t) => {
       const folder = mkdtempSync(join(tmpdir(), 'troupe-release-'))
       t.teardown(() => rmSync(folder, { recursive: true }))
@@ -82,6 +115,8 @@ for (const commit of process.env.TROUPE_RELEASES?.split(',') ?? [RELEASE])
       const api = await import(pathToFileURL(bundle).href)
       const released = { ...api, createSystem: (options) => api.createSystem({ ...options, defaults: '0.5' }) }
       for (const minMembers of [1, 2]) await joinReleased(t, released, minMembers)
+      await updateSingleton(t, released, current)
+      await updateSingleton(t, current, released)
       for (const isPage of [false, true]) {
         await exchange(t, released, current, isPage)
         await exchange(t, current, released, isPage)
