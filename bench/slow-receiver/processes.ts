@@ -31,7 +31,8 @@ export interface Found {
 /** Messages sent per second. The actor handles less than a tenth of them. */
 const TOLD_A_SECOND = 10_000
 const TICK_MS = 10
-const PAYLOAD_BYTES = 1024
+/** Large enough that the budget is used up within a second. */
+const PAYLOAD_BYTES = 32 * 1024
 
 interface Slow {
   work: (bytes: Uint8Array) => Promise<void>

@@ -7,10 +7,10 @@ import { bundle } from '../bundle.ts'
 import type { Found } from './processes.ts'
 
 /**
- * Limit for the growth of the sender, in bytes: its send queue, a full link, and variations of garbage collector and
+ * Limit for the growth of the sender, in bytes: its budget, a full link, and variations of garbage collector and
  * code.
  */
-const MOST_BYTES = (8 + 1 + 8) * 2 ** 20
+const MOST_BYTES = (256 + 1 + 8) * 2 ** 20
 /** Limit for the messages of one node that wait at an actor, with the markers between them. */
 const MOST_WAITING = 4_096 + 8
 
