@@ -35,7 +35,7 @@ function brokenLawOf(entry: Entry, { hasStopped }: Journal, place: Place): strin
   if (outcome === 'failed' && hasOwnMark) return null
   if (abortedMs !== null) return null
   if (runs.length === 0) return hasStopped ? null : 'each place gives the same outcome'
-  if (request.ending === 'forward-to-full' || request.ending === 'forward-to-stopped') return null
+  if (['relay', 'forward-to-full', 'forward-to-stopped'].includes(request.ending)) return null
   return hasStopped ? 'a graceful stop finishes what was begun' : 'each place gives the same outcome'
 }
 
@@ -45,7 +45,7 @@ function travelMsOf(place: Place): number {
 }
 
 function isAnswered({ request: { ending } }: Entry): boolean {
-  return ending !== 'refuse' && ending !== 'throw' && ending !== 'forward-to-stopped'
+  return !['refuse', 'throw', 'relay', 'forward-to-stopped'].includes(ending)
 }
 
 function endOf({ end }: Entry): string {

@@ -9,6 +9,7 @@ const ENDINGS = [
   'return',
   'refuse',
   'throw',
+  'relay',
   'pipe',
   'callback',
   'timer',

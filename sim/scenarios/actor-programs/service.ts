@@ -9,6 +9,7 @@ import {
   type Protocol,
   protocol,
   type Ref,
+  relayed,
 } from '@troupe/core'
 import { threaded } from '@troupe/core/threads'
 import type { Journal } from './journal.ts'
@@ -114,6 +115,12 @@ function setup(ctx: Context<Service>): Handlers<Service> {
     return reply
   }
 
+  const relay = (request: Request): Deferred<string> => {
+    const reply = ctx.reply<string>()
+    ctx.ask(children['forward-to-stopped'], 'file', request).catch((error) => reply.reject(relayed(error)))
+    return reply
+  }
+
   const end = (request: Request): Answer => {
     switch (request.ending) {
       case 'return':
@@ -122,6 +129,8 @@ function setup(ctx: Context<Service>): Handlers<Service> {
         return ctx.replyError(new Error(answerTo(request)))
       case 'throw':
         throw new Error(answerTo(request))
+      case 'relay':
+        return relay(request)
       case 'stash':
         stashed.add(request.mark)
         ctx.after(request.ms, 'release')

@@ -1,7 +1,7 @@
 /** What the routers of `@troupe/strategies` need from the runtime, so that a queue of their own behaves like a mailbox. */
 import { type Caller, CallerTell } from './ask/caller.ts'
 import type { Cell } from './cell/cell.ts'
-import { reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
+import { BACKLOG_SHARE, reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import { outletChanged } from './cell/offers.ts'
 import type { AnyActor } from './context.ts'
@@ -23,8 +23,6 @@ export interface Backlog {
 }
 
 const POLL_MS = 10
-/** The backlog's share of the stop timeout. The rest is for the handlers that have begun by then. */
-const BACKLOG_SHARE = 0.8
 
 /**
  * Delays the stop of a router's children, and its cleanups, until its backlog is finished. Call it in the setup.

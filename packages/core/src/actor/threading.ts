@@ -35,6 +35,8 @@ export interface ThreadLoad {
   readonly isFailingToStart: boolean
   /** Whether the thread holds a tell, or an ask whose caller waits. */
   readonly hasOpenWork: boolean
+  /** Whether the thread holds a tell. */
+  readonly holdsTells: boolean
   /** Calls `task` once, when the thread holds no message. It replaces an earlier task. */
   whenEmpty(task: () => void): void
 }

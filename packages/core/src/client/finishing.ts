@@ -15,6 +15,12 @@ export function endingsOf(cell: Cell): readonly Cell[] {
   return cell.ending ? [cell, ...above] : above
 }
 
+/** Whether the stop of its system finds tells that an actor has accepted. */
+export function hasTellsToFinish({ page, state, front, back, beside, mailbox }: Cell): boolean {
+  if (!page.isStopping || state > RUNNING) return false
+  return Boolean(mailbox?.size) || [front, back, beside].flat().some(({ own, origin }) => !own && origin === null)
+}
+
 /** Whether a caller waits for a request that is deferred, stashed, or forwarded into the mailbox. */
 export function hasBegunRequests(cell: Cell): boolean {
   const queued = cell.front.length + cell.back.length + cell.beside.length + (cell.mailbox?.size ?? 0)

@@ -3,7 +3,7 @@ import { toError, UnexpectedStopError } from '../errors.ts'
 import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import type { Cell, Ending, Life } from './cell.ts'
-import { endingsOf, hasBegunRequests, mayFinish } from './finishing.ts'
+import { endingsOf, hasBegunRequests, hasTellsToFinish, mayFinish } from './finishing.ts'
 import { next, type QueuedMessage, queuedMessage, refuse, takeBack } from './queue.ts'
 import { type Causes, cohortOf, endsParent, judgeFailure } from './supervision.ts'
 
@@ -136,6 +136,7 @@ function step(cell: Cell): void {
   if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0 || life?.isSettingUp) return
   if (awaitsRequests(cell, ending)) return
   const youngest = cell.keepsChildren ? undefined : cell.children.at(-1)
+  if (youngest && hasTellsToFinish(youngest)) return void stopAfterQueued(youngest)
   if (youngest) return void stop(youngest, ending.isDraining)
   const task = life?.cleanUps.pop()
   if (!task) return void over(cell, ending)
@@ -145,6 +146,21 @@ function step(cell: Cell): void {
     cell.isCleaning = false
     goOnEnding(cell)
   })
+}
+
+/** Stops an actor when it has handled the messages that are queued now, or has used the backlog's share of its stop timeout. */
+function stopAfterQueued(cell: Cell): void {
+  const { page, options, ref } = cell
+  const limit = page.after(0.8 * (options.stopTimeoutMs ?? page.stopTimeoutMs), () => {
+    if (cell.state === RUNNING) page.log(ref.path).warn('has not handled its queue before the stop')
+    stop(cell)
+  })
+  const finished = (): false => {
+    limit.cancel()
+    stop(cell)
+    return false
+  }
+  putOwn(cell, '', undefined, finished, true)
 }
 
 export function cleanUp({ page, ref }: Cell, task: () => unknown): Promise<void> {

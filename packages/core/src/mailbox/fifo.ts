@@ -61,6 +61,19 @@ export class Fifo {
     return true
   }
 
+  /** Whether the head of any queued message passes a test. */
+  some(test: (head: unknown) => boolean): boolean {
+    let chunk = this.#first
+    for (let at = this.#from, left = this.count; left > 0; at += STRIDE, left--) {
+      if (at >= chunk.length - 1) {
+        chunk = chunk[chunk.length - 1] as Chunk
+        at = 0
+      }
+      if (test(chunk[at])) return true
+    }
+    return false
+  }
+
   /** Frees the memory of the message taken last. */
   forget(): void {
     this.head = undefined

@@ -178,6 +178,10 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     return this.thread?.hasOpenWork ?? false
   }
 
+  get holdsTells(): boolean {
+    return this.thread?.holdsTells ?? false
+  }
+
   get isFull(): boolean {
     return this.cell.queued + this.load >= this.maxQueued
   }

@@ -148,6 +148,10 @@ export class Thread implements LinkListener {
     return [...this.#held.values()].some(isAwaited)
   }
 
+  get holdsTells(): boolean {
+    return this.#heldTells > 0
+  }
+
   /** Whether a task of its pool may still return to the shared queue. */
   get hasUnstarted(): boolean {
     return this.#unstarted(isReturnable).length > 0

@@ -31,6 +31,8 @@ export interface CellHost {
   readonly registry: Registry
   readonly askTimeoutMs: number
   readonly stopTimeoutMs: number
+  /** Whether the stop of the whole system has begun. */
+  readonly isStopping: boolean
   /** `isUrgent` is set when the node counts as down. */
   readonly stopPhases: { readonly isUrgent: boolean }
   /** Supervises actors that are spawned without a supervision. */

@@ -68,6 +68,38 @@ test('a graceful stop finishes stashed asks, and those that were forwarded to a 
   t.deepEqual(await ends, [1, 2, 3])
 })
 
+test('the stop of a system lets each actor handle its queued tells, before it aborts their signal (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const sent = []
+  const mailer = system.spawn(actor('mailer', (ctx) => ({ send: (n) => ctx.sleep(10).then(() => sent.push(n)) })))
+  const shop = system.spawn(actor('shop', (ctx) => ({ sell: (n) => ctx.sleep(5).then(() => mailer.tell('send', n)) })))
+  for (let n = 0; n < 20; n++) shop.tell('sell', n)
+  await runtime.advance(1)
+
+  void system.stop()
+  await runtime.advance(300)
+
+  t.is(sent.length, 20)
+  t.true(system.stopped)
+})
+
+test('tells that do not fit into the stop timeout are logged dead letters, and cost no cleanup (law 30)', async (t) => {
+  const { runtime, system, events, lines } = await world()
+  const log = []
+  const setup = (ctx) => {
+    ctx.onStop(() => ctx.log.info('closed'))
+    return { send: () => timePasses(runtime, 900).then(() => log.push('sent')) }
+  }
+  const mailer = system.spawn(actor('mailer', setup))
+  for (let n = 0; n < 20; n++) mailer.tell('send')
+
+  void system.stop()
+  await runtime.advance(5_000)
+
+  t.deepEqual([log.length, events.filter(({ type }) => type === 'dead-letter').length], [5, 15])
+  t.regex(lines.join(), /warn has not handled its queue.*info closed/)
+})
+
 test('an actor that stops itself finishes its pipes, and handles no further tell (law 30)', async (t) => {
   const { runtime, system } = await world()
   const bids = []

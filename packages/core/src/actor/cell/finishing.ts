@@ -1,12 +1,12 @@
 // The first step of a graceful stop: the actor finishes the requests that a handler has begun, and takes no new ones.
+import { Fifo } from '../../mailbox/fifo.ts'
 import { STOPPING } from '../../supervision/states.ts'
-import { isTold } from '../ask/caller.ts'
 import { askIn, type Head, originOf } from '../ask/origin.ts'
+import { threadLoadOf } from '../threading.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
 import type { Ending } from './life.ts'
 import { isBuiltIn } from './refusals.ts'
-import { untraced } from './tracing.ts'
 
 /** Notes that the mailbox of an actor may hold a request that another actor has begun. */
 export function expectForwarded({ target }: { readonly target: LocalTarget }): void {
@@ -26,6 +26,27 @@ export function endingsOf(cell: Cell): readonly Cell[] {
   return cells.filter(({ ending }) => ending !== null)
 }
 
+/**
+ * Whether the stop of its system finds tells that an actor has accepted. Their senders cannot repeat them, unlike the callers of
+ * queued asks. A message whose kind cannot be seen counts as a tell.
+ */
+export function hasTellsToFinish(cell: Cell): boolean {
+  const { host, waiting } = cell
+  if (!host.isStopping || !mayFinish(cell)) return false
+  if (threadLoadOf(cell.ref).holdsTells === true) return true
+  if (cell.inRing > 0) return true
+  if (waiting === null || waiting.suspended) return false
+  return [waiting.unstashed, waiting.interleaved, waiting.deferred, waiting.mailbox].some((queue) =>
+    queue instanceof Fifo ? queue.some((head) => isTell(head as Head)) : (queue?.size ?? 0) > 0,
+  )
+}
+
+/** A router or another node may have given a tell an origin. */
+function isTell(head: Head): boolean {
+  if (typeof head === 'string') return true
+  return !head.own && (head.remainingMs() === null || askIn(head).isForTell === true)
+}
+
 /** Whether a caller waits for a request that is deferred, stashed, or forwarded into the mailbox. */
 export function hasBegunRequests(cell: Cell, ending: Ending): boolean {
   if (awaitsMessages(cell, ending)) return true
@@ -42,15 +63,12 @@ function awaitsMessages({ incarnation, waiting }: Cell, { byItself }: Ending): b
  * Whether a stopping actor handles a message. A tell may be the report that a deferred reply waits for, unless the actor has
  * stopped itself, and so expects nothing more from others.
  */
-export function isNeeded(cell: Cell, queued: Head): boolean {
+export function isNeeded(cell: Cell, head: Head): boolean {
   const { ending } = cell
   if (ending?.isFinishing !== true) return false
-  const head = untraced(queued)
   const origin = originOf(head)
   // A pending handler may still defer its reply.
   if (origin?.own === true) return cell.busy || awaitsMessages(cell, ending)
   if (ending.byItself) return false
-  const ask = origin && askIn(origin)
-  const isTell = isTold(head) || origin!.remainingMs() === null || ask?.isForTell === true
-  return isTell ? awaitsMessages(cell, ending) : ask?.isHandled === true
+  return isTell(head) ? awaitsMessages(cell, ending) : askIn(origin!).isHandled === true
 }

@@ -16,9 +16,10 @@ import { isTold } from '../ask/caller.ts'
 import { endAsksOf } from '../ask/nested-ask.ts'
 import { type Head, nameOf, OwnMessage } from '../ask/origin.ts'
 import { CHILD_FAILED, type ChildFailed } from '../protocol.ts'
+import { threadLoadOf } from '../threading.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
-import { endingsOf, hasBegunRequests, isNeeded, mayFinish } from './finishing.ts'
+import { endingsOf, hasBegunRequests, hasTellsToFinish, isNeeded, mayFinish } from './finishing.ts'
 import { CLEANING, countRestarting, Ending, HELD, OVER, PARKED, WINDING } from './life.ts'
 import { enqueueOwn, rejectOffers } from './offers.ts'
 import { untraced } from './tracing.ts'
@@ -46,6 +47,9 @@ AT_ONCE.redirect('stopped', STOPPED_ITSELF)
 const ALWAYS = { live: true } as const
 
 const CHECK_REQUESTS_MS = 50
+/** The share of the stop timeout for queued messages. The rest is for the handlers that have begun by then. */
+export const BACKLOG_SHARE = 0.8
+const UNFINISHED = 'has not handled its queue before the stop, so the rest become dead letters; raise stopTimeoutMs'
 
 const NO_WATCHERS: readonly Watcher[] = []
 
@@ -66,12 +70,28 @@ function post(cell: Cell, signal: Signal): void {
 
 /** Stops gracefully within `stopTimeoutMs`: waits for the current handler, stops the children, and runs the cleanups. */
 export function stop(cell: Cell): void {
-  if (cell.actor.isRouter !== true || cell.queued === 0 || cell.isEnding) return void stopNow(cell)
-  // The timer is for a router that is suspended, or whose setup fails.
-  const limit = cell.host.timers.after(timeToStopMs(cell), () => stopNow(cell))
-  afterQueued(cell, () => {
+  if (cell.isEnding) stopNow(cell)
+  // The limit is for a router that is suspended, or whose setup fails.
+  else if (cell.actor.isRouter === true && cell.queued > 0) stopAfterQueued(cell, timeToStopMs(cell))
+  else if (hasTellsToFinish(cell))
+    stopAfterQueued(cell, BACKLOG_SHARE * Math.min(timeToStopMs(cell), reserveTimeForRequests(cell)))
+  else stopNow(cell)
+}
+
+/** Stops an actor when it has handled the messages that are queued now, and at the latest after `limitMs`. */
+function stopAfterQueued(cell: Cell, limitMs: number): void {
+  const limit = cell.host.timers.after(Math.max(0, limitMs), () => {
+    if (!cell.isEnding) cell.host.logger(cell.path).warn(UNFINISHED)
+    stopNow(cell)
+  })
+  const finished = (): void => {
     limit.cancel()
     stopNow(cell)
+  }
+  afterQueued(cell, () => {
+    const thread = threadLoadOf(cell.ref)
+    if (thread.holdsTells === true) thread.whenEmpty!(finished)
+    else finished()
   })
 }
 
