@@ -248,7 +248,7 @@ class Node {
   #isFull(remainingMs: number): boolean {
     const { maxQueued } = this.#limits
     if (this.#hasRoom || this.#queued < maxQueued) return false
-    return this.#asks.length >= maxQueued || this.#queued * (this.#meter.meanMs ?? 0) > remainingMs
+    return this.#asks.length >= maxQueued || this.#tells.size * this.#meter.tellMs > remainingMs
   }
 
   #acceptTell(tell: Tell): void {
@@ -303,7 +303,7 @@ class Node {
     this.#service.ask(name, payload, options).then(
       () => {
         this.#answered++
-        this.#meter.answered(this.#ctx.clock.now())
+        this.#meter.handledTell(this.#ctx.clock.now())
         this.#tellEnded(tell)
       },
       (error) => {
@@ -459,6 +459,9 @@ export class ServiceMeter {
   #answers = 0
   #busySinceMs = 0
   #meanMs = 0
+  #tells = 0
+  /** The mean of the tells alone, which may be far cheaper than the asks. */
+  tellMs = 0
 
   /** The mean of about the last 32 answers, in ms; null before the first one. */
   get meanMs(): number | null {
@@ -468,6 +471,11 @@ export class ServiceMeter {
   /** The service was idle, and has work now. */
   began(nowMs: number): void {
     this.#busySinceMs = nowMs
+  }
+
+  handledTell(nowMs: number): void {
+    this.tellMs = recentMean(this.tellMs, nowMs - this.#busySinceMs, ++this.#tells)
+    this.answered(nowMs)
   }
 
   answered(nowMs: number): void {

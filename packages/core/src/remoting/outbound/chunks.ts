@@ -91,11 +91,11 @@ export class ChunkSender {
     return null
   }
 
-  /** The connection is lost. @returns the incomplete messages; waiting ones stay */
-  abort(): Large[] {
+  /** Ends incomplete messages, by default all. Waiting ones stay. @returns the ended ones */
+  abort(isEnded: (item: Large) => boolean = () => true): Large[] {
     const aborted: Large[] = []
     for (const [number, stream] of this.#streams.entries()) {
-      if (stream === null) continue
+      if (stream === null || !isEnded(stream.item)) continue
       this.#end(number)
       aborted.push(this.#done(stream.item))
     }

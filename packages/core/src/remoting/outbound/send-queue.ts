@@ -233,9 +233,10 @@ export class SendQueue {
     return this.#takeOut((message) => message.pending !== null)
   }
 
-  /** Removes all user messages. */
+  /** Removes all user messages, also those that are sent in part. */
   takeAll(): OutgoingMessage[] {
-    return this.#takeOut(() => true)
+    const incomplete = this.#chunks?.abort((item) => item instanceof OutgoingMessage) ?? []
+    return [...(incomplete as OutgoingMessage[]), ...this.#takeOut(() => true)]
   }
 
   setPortions(portions: Portions): void {

@@ -467,6 +467,9 @@ export class Sender {
     this.#link?.unblock()
     this.#flush()
     if (!this.#isLeaving) return
+    this.#isLeaving = false
+    // The peer ignores the messages behind a goodbye.
+    for (const message of this.#queue.takeAll()) this.#association.undelivered('node-down', message)
     this.#link?.unblock()
     this.#send([[Kind.bye]])
   }
