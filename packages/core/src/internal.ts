@@ -20,10 +20,9 @@ export { ActorRef, nodeOf } from './actor/ref.ts'
 // Links, peers and clients
 
 export { DataCodec } from './codec/cbor.ts'
-export { classTraitsOf, describeHidden } from './codec/hidden-state.ts'
+export { classTraitsOf } from './codec/hidden-state.ts'
 export { lostClassIn } from './codec/lost-class.ts'
 export { temporalTypeOf } from './codec/marks.ts'
-export { bytesOf, textOf } from './codec/text.ts'
 export { AccessError } from './remoting/clients/access.ts'
 export { type Facade, type FacadeRequest, JOB_OPTIONS, type RequestedJob } from './remoting/clients/exposure.ts'
 export { InternalError } from './remoting/clients/hidden-errors.ts'

@@ -34,7 +34,7 @@ async function start(runtime, engine) {
   return { system, log, places: Object.entries(places) }
 }
 
-test('a stored value has its classes after a restart, and one with hidden state is refused before', async (t) => {
+test('a stored value has its classes after a restart, and one with hidden state is refused before (law 31)', async (t) => {
   class Price {
     currency = 'EUR'
     #cents = 450

@@ -110,15 +110,28 @@ const PROGRAMS = {
     t.deepEqual(await shared.ask('echo', value), value)
   },
 
-  async 'payloads: a Buffer keeps its bytes, and its class only locally'(t, { shared, kind }) {
-    const bytes = await shared.ask('echo', Buffer.from('ab'))
-    t.deepEqual([[...bytes], Buffer.isBuffer(bytes)], [[97, 98], kind === 'local'])
+  async 'payloads: a Buffer, a Float16Array and a value of Temporal keep their classes (law 31)'(t, { shared }) {
+    const sent = [Buffer.from('ab'), Float16Array.of(0.5), Temporal.PlainDate.from('2027-03-01')]
+    const [bytes, floats, day] = await shared.ask('echo', sent)
+    t.deepEqual([bytes, floats, day.year], [sent[0], sent[1], 2027])
   },
 
-  async 'payloads: an error keeps its name and message, and its fields only locally'(t, { shared, kind }) {
-    const error = await shared.ask('echo', Object.assign(new RangeError('too far'), { by: 1 }))
+  async 'payloads: an instance with private fields passes only locally (law 31)'(t, { shared, kind }) {
+    class Price {
+      currency = 'EUR'
+      #cents = 450
+      get cents() {
+        return this.#cents
+      }
+    }
+    const reply = await shared.ask('echo', new Price()).catch((error) => error)
+    t.like(reply, kind === 'local' ? { cents: 450 } : { outcome: 'not-sent', reason: 'not-serializable' })
+  },
+
+  async 'payloads: an error keeps its name, message and code, and other fields only locally'(t, { shared, kind }) {
+    const error = await shared.ask('echo', Object.assign(new RangeError('too far'), { by: 1, code: 'FAR' }))
     t.true(error instanceof Error)
-    t.like(error, { name: 'RangeError', message: 'too far', by: kind === 'local' ? 1 : undefined })
+    t.like(error, { name: 'RangeError', message: 'too far', code: 'FAR', by: kind === 'local' ? 1 : undefined })
   },
 
   async 'payloads: a replied error has its message, name and code'(t, { shared }) {

@@ -78,7 +78,7 @@ function facts(value) {
   return [value.constructor, inspect(ArrayBuffer.isView(value) && !value.length ? value.byteLength : value)]
 }
 
-test('a value arrives with its class, alone and nested, at a node, a page and a thread', (t) => {
+test('a value arrives with its class, alone and nested, at a node, a page and a thread (law 31)', (t) => {
   for (const [way, send] of ways)
     for (const value of values) {
       const [inMap, inSet] = send({ list: [new Map([[1n, value]]), new Set([value])] }).list
@@ -134,7 +134,7 @@ slowTest('the nodes and pages of 0.5.0 read each value as they read it from each
     }
 })
 
-test('an instance with hidden state is refused on each way, also beside public fields', (t) => {
+test('an instance with hidden state is refused on each way, also beside public fields (law 31)', (t) => {
   const secrets = new WeakMap()
   const key = Symbol('key')
   class Private {
@@ -182,7 +182,7 @@ test('an instance with toJSON or with only public fields converts on each way', 
   for (const [way, send] of ways) t.deepEqual(send([new Money(), new Line()]), [{ cents: 5 }, { count: 2 }], way)
 })
 
-test('each encoder stops reading a value that has passed its limit', (t) => {
+test('each encoder stops reading a value that has passed its limit (law 31)', (t) => {
   const limit = 200_000
   for (const [name, encode] of Object.entries(encoders))
     for (const part of ['x'.repeat(1_000), new Uint8Array(1_000), new Float16Array(500), Array(111).fill(0.5)]) {

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
-import { ActorRef, classTraitsOf, describeHidden } from '@troupe/core/internal'
+import { describeHidden } from '@troupe/core/hooks/internal'
+import { ActorRef, classTraitsOf } from '@troupe/core/internal'
 
 type Fields = Record<PropertyKey, unknown>
 

@@ -240,17 +240,17 @@ test('a broadcast stays behind the tasks that an ending thread returns', async (
 test('the key function of a pool of threads can use the classes of a payload', async (t) => {
   const { system, poolOf } = await stage()
   class Name {
-    #text = 'a'
+    parts = ['a']
     get text() {
-      return this.#text
+      return this.parts.join()
     }
   }
   const keys = []
   const key = (_, payload) => `${keys.push(payload.text ?? payload.names[0].text + payload.bytes.toString('hex'))}`
   const ref = system.spawn(poolOf({ strategy: new JumpHash(), key }))
-  t.deepEqual(await ref.ask('configure', new Name()), {})
+  t.deepEqual(await ref.ask('configure', new Name()), { parts: ['a'] })
   const reply = await ref.ask('configure', { names: [new Name()], bytes: Buffer.of(255) })
-  t.deepEqual([keys, reply], [['a', 'aff'], { names: [{}], bytes: Uint8Array.of(255) }])
+  t.deepEqual([keys, reply], [['a', 'aff'], { names: [{ parts: ['a'] }], bytes: Buffer.of(255) }])
 })
 
 test('the offers of a thread wait while their consumer makes progress, and never arrive after an abort', async (t) => {

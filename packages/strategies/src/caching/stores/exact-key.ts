@@ -1,4 +1,4 @@
-import { bytesOf } from '@troupe/core/internal'
+import { bytesOf } from '@troupe/core/hooks/internal'
 
 /**
  * The bytes of a key that has no UTF-8 form: UTF-8 replaces all lone surrogates by the same character. `textOf` reads them.

@@ -1,5 +1,6 @@
 import { hash32, type Runtime, realRuntime } from '@troupe/core'
-import { is, requireOptions, textOf } from '@troupe/core/internal'
+import { textOf } from '@troupe/core/hooks/internal'
+import { is, requireOptions } from '@troupe/core/internal'
 import { exactKey } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
 import { COMMIT, PROBE, PROLONG, READ, type ScriptLease } from './redis/scripts.ts'
