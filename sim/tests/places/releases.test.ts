@@ -52,12 +52,18 @@ async function exchange(t, ofServer, ofDialler, isPage) {
       })
     : ofDialler.createSystem({ ...PATIENT, name: 'node', transport: ofDialler.webSocketTransport() }))
   t.teardown(() => Promise.all([dialler.stop(), server.stop()]))
-  const handlers = { open: () => spawnRelay(ofServer, server), feed: (relay) => throughRelay(ofServer, server, relay) }
+  const handlers = {
+    open: () => spawnRelay(ofServer, server),
+    feed: (relay) => throughRelay(ofServer, server, relay),
+    echo: (value) => value,
+  }
   server.register(Desk, server.spawn(ofServer.actor(Desk, () => handlers)))
   await dialler.connect(server.address)
   const desk = await dialler.find(ofDialler.protocol('desk'), { timeoutMs: 60_000 })
   t.deepEqual(await throughRelay(ofDialler, dialler, await desk.ask('open')), NUMBERS)
   t.deepEqual(await desk.ask('feed', spawnRelay(ofDialler, dialler)), NUMBERS)
+  const sent = [Buffer.of(1), Float16Array.of(0.5), Temporal.PlainDate.from('2027-03-01')]
+  t.deepEqual(await desk.ask('echo', sent), [Uint8Array.of(1), [0.5], '2027-03-01'])
 }
 
 /** The released node does not know the new one, so it must accept its dial. */

@@ -1,7 +1,6 @@
 import { hash32, type Runtime, realRuntime } from '@troupe/core'
-import { textOf } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
-import { exactKey } from './exact-key.ts'
+import { exactKey, keyOf } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
 import { COMMIT, PROBE, PROLONG, READ, type ScriptLease } from './redis/scripts.ts'
 import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
@@ -394,7 +393,7 @@ type Names = ReadonlyMap<string, Buffer>
 
 function byKey(names: readonly Buffer[], prefix: Buffer, tagLength = 0): Names {
   const own = names.filter((name) => startsWith(name, prefix))
-  return new Map(own.map((name) => [textOf(name.subarray(prefix.length + tagLength)), name]))
+  return new Map(own.map((name) => [keyOf(name.subarray(prefix.length + tagLength)), name]))
 }
 
 function startsWith(name: Buffer, prefix: Buffer): boolean {
