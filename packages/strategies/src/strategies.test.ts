@@ -385,7 +385,7 @@ for (const [name, host] of Object.entries(services)) {
   test(`a service ${name} answers "unknown" when an ask of its handler ends so`, async (t) => {
     const runtime = manualRuntime()
     const system = await createSystem({ name: 'shop', runtime, log: false })
-    const home = system.spawn(bank)
+    const home = system.spawn(bank, { stopTimeoutMs: 10 })
     const ref = host(system, home)
     const ended = ref.ask('get', 'pay').catch((error: unknown) => error)
     await runtime.advance(10)

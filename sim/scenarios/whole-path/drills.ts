@@ -93,7 +93,10 @@ async function failingNode(scene: Scene, node: SimulatedNode): Promise<void> {
   const failure = pick(random, FAILURES)
   site.failing.set(pick(random, NODES), failure)
   const failed = await failuresOf(scene, 120, 50, (i) => entrance.ask('ping', i, { timeoutMs: 300 }))
-  if (failed > 15)
+  // By key, the node keeps its quarter of the requests (law 25), and only its report shows the ejection.
+  const isByKey = site.terms.balancing === 'hash'
+  const { ejections } = await entrance.ask('$report')
+  if (isByKey ? ejections === 0 || failed > 55 : failed > 15)
     site.violate('failing-node-not-ejected', `one node fails with ${failure}, and ${failed} of 120 requests`)
 }
 
