@@ -43,12 +43,12 @@ const WATCH_MS = 200
 const MORTALS = 5
 /** Markers for credit among the messages of the other node: one per 512 messages, or one a second. */
 const MARKERS = 2
-/** Limit of the send queue to one node, in bytes. */
-const SEND_QUEUE_BYTES = 8 * 1024 * 1024
-const BULK_BYTES = 32 * 1024
+/** The budget for one node, in bytes. */
+const BUDGET_BYTES = 256 * 1024 * 1024
 const BULKS = 300
-/** Messages of that size that do not count as queued: they are on the link, or in the batch that is being encoded. */
-const BULKS_ON_THE_WAY = 10
+/** The sizes of a burst's messages. The larger ones exceed the budget, and cost much CPU time. */
+const BULK_BYTES = 32 * 1024
+const EXCESSIVE_BYTES = 1024 * 1024
 /** Longest time for a notice from another node, in ms: beside a flood, and behind a full send queue. */
 const NOTICE_MS = 500
 const NOTICE_BEHIND_BULK_MS = 3_000
@@ -163,19 +163,17 @@ class Workload {
 
   #send(sink: Ref<Sink>, bulk: Uint8Array | null): void {
     const id = `${this.#node.name}-${++this.sent}`
-    if (!sink.tell('put', { id, bulk })) this.refused++
+    // A tell beyond the budget is a dead letter too.
+    if (!sink.tell('put', { id, bulk }) && !this.outcomes.has(id)) this.refused++
   }
 
-  /** Sends more at once than the send queue holds. */
+  /** Sends a burst, which may exceed the budget. */
   #sendBulk(sink: Ref<Sink>): void {
-    const bulk = new Uint8Array(BULK_BYTES)
+    const bulk = new Uint8Array(this.#harness.oneIn(8) ? EXCESSIVE_BYTES : BULK_BYTES)
     for (let left = BULKS; left > 0; left--) this.#send(sink, bulk)
     const kept = this.sent - this.outcomes.size
-    const most = SEND_QUEUE_BYTES / BULK_BYTES + BULKS_ON_THE_WAY
-    this.#harness.expect(
-      kept <= most,
-      `${kept} messages of ${BULK_BYTES} bytes wait for a node, where at most ${most} may`,
-    )
+    const isRight = bulk.length === BULK_BYTES ? kept === BULKS : kept * bulk.length <= BUDGET_BYTES
+    this.#harness.expect(isRight, `${kept} of ${BULKS} messages of ${bulk.length} bytes wait for a node`)
   }
 }
 
@@ -200,6 +198,8 @@ const noticesInTime: Checker = {
 
 /** Each message is handled, rejected or a dead letter, at its sender or at its receiver. */
 async function countsAddUp(cluster: SimulatedCluster): Promise<void> {
+  const isSending = ({ system }: SimulatedNode): boolean => system.stats().remote!.queued > 0
+  while ([...cluster.nodes.values()].some(isSending)) await cluster.sleep(100)
   await cluster.sleep(NOTICE_BEHIND_BULK_MS)
   const all = [...cluster.nodes.values()].map((node) => plays.get(node)!)
   const sent = all.reduce((sum, play) => sum + play.sent, 0)
@@ -220,7 +220,7 @@ export const overload: Scenario = scenario({
   name: 'overload',
   nodes: 2,
   durationMs: 600,
-  convergeMs: 15_000,
+  convergeMs: 90_000,
   faults: false,
   network: { ...SITE, capacityBytes: 64 * 1024 },
   async start(node) {
