@@ -164,10 +164,13 @@ function setup(ctx: Context<Service>): Handlers<Service> {
   }
 }
 
+/** No simulated thread loads it. In the bundle of a scenario, `import.meta.url` itself is the program, which `threaded` refuses. */
+const MODULE = new URL('service.ts', import.meta.url).href
+
 const serial = actor(Service, setup)
 const interleaving = actor(protocol<Service>('interleaving-service'), setup, { interleave: ['read'] })
-const serialInThread = threaded(import.meta.url, serial)
-const interleavingInThread = threaded(import.meta.url, interleaving)
+const serialInThread = threaded(MODULE, serial)
+const interleavingInThread = threaded(MODULE, interleaving)
 
 export function serviceOf(interleaves: boolean, isThreaded: boolean): Actor<Service> {
   if (isThreaded) return interleaves ? interleavingInThread : serialInThread
