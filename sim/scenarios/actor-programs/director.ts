@@ -18,12 +18,15 @@ export async function runEverywhere(cluster: SimulatedCluster): Promise<void> {
   const program = drawProgram(random)
   const fronts = PLACES.map((place) => (place === 'page' ? 'none' : pick(random, FRONTS)))
   const lines = cluster.shrinkable(program.lines)
+  // A run without any operation would not count.
+  await cluster.operation('begin', {}, async () => {})
   const broken = new Map<string, string>()
   for (const [index, place] of PLACES.entries()) {
     const front = fronts[index]!
     const journal = new Journal(world)
     useJournal(journal)
-    await new Director(await deploy(world, place, front, program.interleaves), journal).run(lines)
+    const director = new Director(await deploy(world, place, front, program.interleaves), journal)
+    await director.run(lines)
     for (const { law, detail } of complaintsOf(journal, place, front))
       broken.getOrInsert(law, `${detail}; place ${place}, front ${front}, interleave ${program.interleaves}`)
   }
