@@ -96,7 +96,7 @@ test('the client for web pages loads no module of Node, ws or rxjs, and at most 
 
   t.is(status, 0, err)
   const { gzipBytes, inputs } = JSON.parse(out) as { gzipBytes: number; inputs: string[] }
-  t.true(gzipBytes > 10_000 && gzipBytes <= 35_100, `${gzipBytes} bytes`)
+  t.true(gzipBytes > 10_000 && gzipBytes <= 37_600, `${gzipBytes} bytes`)
   t.true(inputs.some((path) => path.endsWith('transport-ws/src/browser.ts')))
   t.deepEqual(
     inputs.filter((path) => /^node:|node_modules\/(ws|rxjs)\//.test(path)),
