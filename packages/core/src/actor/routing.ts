@@ -1,7 +1,8 @@
 /** What the routers of `@troupe/strategies` need from the runtime, so that a queue of their own behaves like a mailbox. */
 import { type Caller, CallerTell } from './ask/caller.ts'
 import type { Cell } from './cell/cell.ts'
-import { BACKLOG_SHARE, reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
+import { QUEUE_TIME_SHARE } from './cell/life.ts'
+import { reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import { outletChanged } from './cell/offers.ts'
 import type { AnyActor } from './context.ts'
@@ -43,7 +44,7 @@ export function finishBeforeStop(self: AnyRef, backlog: Backlog): () => void {
   }
   const hasTime = (): boolean => {
     const nowMs = runtime.clock.now()
-    dueMs ??= nowMs + BACKLOG_SHARE * reserveTimeForRequests(cell)
+    dueMs ??= nowMs + QUEUE_TIME_SHARE * reserveTimeForRequests(cell)
     return nowMs < dueMs && !stopPhases.isUrgent
   }
   life.delaysStop = (isDrain) => {

@@ -52,7 +52,7 @@ export interface Ending {
   isDraining: boolean
   /** The stop is graceful, and requests that a handler has begun may still be open. */
   isFinishing?: boolean
-  /** Set while the actor waits for such requests. A caller may give up at any time, so it checks them periodically. */
+  /** Set while the actor waits for such requests. */
   nextCheck?: Cancellable | undefined
   /** The end of the time for the requests of this actor and its descendants, once one of them has had to wait. */
   requestsDueMs?: number

@@ -1,3 +1,4 @@
+import { CHECK_REQUESTS_MS, QUEUE_TIME_SHARE, QUEUE_UNFINISHED } from '../actor/cell/life.ts'
 import { CHILD_FAILED } from '../actor/protocol.ts'
 import { toError, UnexpectedStopError } from '../errors.ts'
 import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
@@ -9,8 +10,6 @@ import { type Causes, cohortOf, endsParent, judgeFailure } from './supervision.t
 
 /** An object without handlers. Its inherited members are no messages either. */
 export const NO_HANDLERS: Readonly<Record<string, unknown>> = {}
-
-const CHECK_REQUESTS_MS = 50
 
 // Failure
 
@@ -121,8 +120,10 @@ function awaitsRequests(cell: Cell, ending: Ending): boolean {
 }
 
 function endFinishing({ ending }: Cell): void {
-  ending?.nextCheck?.cancel()
-  Object.assign(ending ?? {}, { isFinishing: false, nextCheck: undefined })
+  if (!ending) return
+  ending.nextCheck?.cancel()
+  ending.nextCheck = undefined
+  ending.isFinishing = false
 }
 
 /** Takes the next step of the end, unless that has to wait. */
@@ -148,11 +149,11 @@ function step(cell: Cell): void {
   })
 }
 
-/** Stops an actor when it has handled the messages that are queued now, or has used the backlog's share of its stop timeout. */
+/** Stops an actor when it has handled the messages that are queued now, or has used their share of its stop timeout. */
 function stopAfterQueued(cell: Cell): void {
   const { page, options, ref } = cell
-  const limit = page.after(0.8 * (options.stopTimeoutMs ?? page.stopTimeoutMs), () => {
-    if (cell.state === RUNNING) page.log(ref.path).warn('has not handled its queue before the stop')
+  const limit = page.after(QUEUE_TIME_SHARE * (options.stopTimeoutMs ?? page.stopTimeoutMs), () => {
+    if (cell.state === RUNNING) page.log(ref.path).warn(QUEUE_UNFINISHED)
     stop(cell)
   })
   const finished = (): false => {

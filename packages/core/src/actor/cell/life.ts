@@ -9,6 +9,14 @@ import type { Cell } from './cell.ts'
 import type { Children } from './children.ts'
 import type { PendingSetup } from './setup.ts'
 
+/** A stop checks its open requests at this interval, because a caller may give up at any time. */
+export const CHECK_REQUESTS_MS = 50
+/** The share of the stop timeout for queued messages. The rest is for the handlers that have begun by then. */
+export const QUEUE_TIME_SHARE = 0.8
+/** The warning when that share is used up. */
+export const QUEUE_UNFINISHED =
+  'has not handled its queue before the stop, so the rest become dead letters; raise stopTimeoutMs'
+
 let restarting = 0
 
 /** Whether any actor of this process is restarting: one number to look at, where routers would look at each target. */
@@ -74,7 +82,7 @@ export class Ending {
   draining = false
   /** The stop is graceful, and requests that a handler has begun may still be open. */
   isFinishing = false
-  /** Set while the actor waits for such requests. A caller may give up at any time, so it checks them periodically. */
+  /** Set while the actor waits for such requests. */
   nextCheck: Deadline | null = null
   /** The end of the time for the requests of this actor and its descendants; null unless one of them has had to wait. */
   requestsDueMs: number | null = null

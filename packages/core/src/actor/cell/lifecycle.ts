@@ -20,7 +20,18 @@ import { threadLoadOf } from '../threading.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import { endingsOf, hasBegunRequests, hasTellsToFinish, isNeeded, mayFinish } from './finishing.ts'
-import { CLEANING, countRestarting, Ending, HELD, OVER, PARKED, WINDING } from './life.ts'
+import {
+  CHECK_REQUESTS_MS,
+  CLEANING,
+  countRestarting,
+  Ending,
+  HELD,
+  OVER,
+  PARKED,
+  QUEUE_TIME_SHARE,
+  QUEUE_UNFINISHED,
+  WINDING,
+} from './life.ts'
 import { enqueueOwn, rejectOffers } from './offers.ts'
 import { untraced } from './tracing.ts'
 import { takeOldest } from './waiting.ts'
@@ -46,11 +57,6 @@ AT_ONCE.redirect('stopped', STOPPED_ITSELF)
 /** The scope of a message that outlives the incarnation. */
 const ALWAYS = { live: true } as const
 
-const CHECK_REQUESTS_MS = 50
-/** The share of the stop timeout for queued messages. The rest is for the handlers that have begun by then. */
-export const BACKLOG_SHARE = 0.8
-const UNFINISHED = 'has not handled its queue before the stop, so the rest become dead letters; raise stopTimeoutMs'
-
 const NO_WATCHERS: readonly Watcher[] = []
 
 export function obey(cell: Cell, signal: Signal): void {
@@ -74,14 +80,14 @@ export function stop(cell: Cell): void {
   // The limit is for a router that is suspended, or whose setup fails.
   else if (cell.actor.isRouter === true && cell.queued > 0) stopAfterQueued(cell, timeToStopMs(cell))
   else if (hasTellsToFinish(cell))
-    stopAfterQueued(cell, BACKLOG_SHARE * Math.min(timeToStopMs(cell), reserveTimeForRequests(cell)))
+    stopAfterQueued(cell, QUEUE_TIME_SHARE * Math.min(timeToStopMs(cell), reserveTimeForRequests(cell)))
   else stopNow(cell)
 }
 
 /** Stops an actor when it has handled the messages that are queued now, and at the latest after `limitMs`. */
 function stopAfterQueued(cell: Cell, limitMs: number): void {
   const limit = cell.host.timers.after(Math.max(0, limitMs), () => {
-    if (!cell.isEnding) cell.host.logger(cell.path).warn(UNFINISHED)
+    if (!cell.isEnding) cell.host.logger(cell.path).warn(QUEUE_UNFINISHED)
     stopNow(cell)
   })
   const finished = (): void => {
