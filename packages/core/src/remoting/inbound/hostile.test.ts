@@ -538,6 +538,19 @@ slowTest('64 MiB of all clients wait for one actor, also if each client reconnec
   await world.stop()
 })
 
+slowTest('messages that are small on the wire and large in memory count by their size in memory', async (t) => {
+  const { world, a, uids, link } = await nodeWithStuckActors(40)
+  const dense = Uint8Array.from([0x9a, 0, 0, 0x40, 0, ...new Array<number>(0x4000).fill(0x80)])
+  const sent = 320
+  await flood(world, link, sent, (n) => [Kind.tell, uids[n % 40], 'take', dense])
+
+  t.is(link.ended, null)
+  const dead = eventsOf(a, 'dead-letter').filter(({ reason }) => reason === 'mailbox-full').length
+  // Each has 16,384 empty arrays, which count as a megabyte.
+  t.true(sent - dead <= 288, `${sent - dead} wait`)
+  await world.stop()
+})
+
 test('an offered message of a client counts until it is handled, also if the client has left before there was room', async (t) => {
   const world = new World()
   const server = await world.node('server', { expose: [Stuck], clientMemoryBytes: 150_000 })
