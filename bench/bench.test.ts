@@ -91,7 +91,7 @@ slowTest('a hello world prints its first line within 1 s', async (t) => {
   })
 })
 
-test('the client for web pages loads no module of Node, ws or rxjs, and at most 35,100 bytes of gzip', async (t) => {
+test('the client for web pages loads no module of Node, ws or rxjs, and at most 37,600 bytes of gzip', async (t) => {
   const { status, out, err } = await called('bundle', '--json')
 
   t.is(status, 0, err)

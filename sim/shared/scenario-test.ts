@@ -11,9 +11,9 @@ const WITH_STORE =
 
 /** Seeds for each test. Those of the gate are the first ones of the slow suite. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {
-  // A run of `files` simulates several minutes.
   // A run takes a tenth of a second, and tries only a few of the combinations.
   if (name === 'actor-programs') return isSlow ? (isGate ? 60 : 500) : 3
+  // A run of `files` simulates several minutes.
   if (!isSlow || name === 'files') return 1
   if (isGate) return 2
   return WITH_STORE.test(name) ? 20 : 3

@@ -160,5 +160,5 @@ slowTest('a burst to more actors than a peer keeps windows for arrives whole (la
   const { refs, got } = await sinks(70_000)
   for (const [n, ref] of refs.entries()) ref.tell('put', { n })
   await world.until('all of them', () => got.length === refs.length)
-  t.pass()
+  t.is(new Set(got).size, refs.length)
 })
