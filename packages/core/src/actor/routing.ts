@@ -1,4 +1,4 @@
-/** What the routers of `@troupe/strategies` need from the runtime, so that a queue of their own behaves like a mailbox. */
+// Hooks for the routers of `@troupe/strategies`, which make a router's own queue behave like a mailbox.
 import { type Caller, CallerTell } from './ask/caller.ts'
 import type { Cell } from './cell/cell.ts'
 import { QUEUE_TIME_SHARE } from './cell/life.ts'
@@ -56,7 +56,11 @@ export function finishBeforeStop(self: AnyRef, backlog: Backlog): () => void {
     poll = timers.after(POLL_MS, () => turnEnded(cell))
     return true
   }
-  cell.incarnation!.atEnd(close)
+  cell.incarnation!.atEnd(() => {
+    close()
+    // The mailbox outlives a restart.
+    rejectTells(self, null)
+  })
   return () => {
     if (poll !== undefined) turnEnded(cell)
   }

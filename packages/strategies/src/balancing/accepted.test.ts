@@ -1,5 +1,5 @@
 // What a router has accepted is handled once, or reported.
-import { actor, bounded, createSystem, protocol, relayed, SeededRandom } from '@troupe/core'
+import { actor, bounded, createSystem, oneForAll, protocol, relayed, SeededRandom } from '@troupe/core'
 import { manualRuntime } from '@troupe/core/testing'
 import { times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
@@ -172,6 +172,27 @@ test('a draining node rejects tells, so its balancer sends them elsewhere (law 2
   tellAll(ref, numbers(10))
   await runtime.advance(100)
   t.deepEqual(handled, [...numbers(10), 'first'])
+})
+
+test('a draining node that restarts with its cohort accepts tells again (law 26)', async (t) => {
+  const { runtime, system, mailer, handled } = await stage()
+  const supervise = oneForAll()
+  // The drain outlasts the time that a restart gives to the node's tells.
+  const ref = system.spawn(node(mailer(4_500)), { supervise })
+  const sibling = system.spawn(
+    actor('sibling', (ctx) => ({ fail: () => ctx.task(() => Promise.reject(new Error('broken'))) })),
+    { supervise },
+  )
+  ref.tell('send', 'first')
+  ref.tell('$drain')
+  await runtime.settle()
+  sibling.tell('fail')
+  await runtime.advance(10_000)
+
+  t.like(await within(runtime, ref.ask('$report')), { draining: false })
+  t.true(ref.tell('send', 'second'))
+  await runtime.advance(4_500)
+  t.deepEqual(handled, ['first', 'second'])
 })
 
 test('a stopping balancer, and a node that is stopped with drain, serve the asks in their queues', async (t) => {
