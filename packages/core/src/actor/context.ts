@@ -251,7 +251,8 @@ export interface Context<P> {
   /**
    * Sets the present message aside, with whoever asked: the handler's result is no answer, return this one's.
    * An ask whose time is over while it is there is not handled. What is in the stash when the actor restarts goes
-   * back to the mailbox. A graceful stop waits for its asks, and then makes dead letters of the rest. Ticks and notices of the incarnation end with it.
+   * back to the mailbox. A graceful stop waits for stashed asks, and then makes dead letters of the rest. Ticks and notices end
+   * with their incarnation.
    *
    * @throws {StashFullError} beyond `stashCapacity` of the actor's options, 1,000 by default
    * @throws {NoMessageError} outside of a handler, or for a message that was set aside before

@@ -265,7 +265,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
         cell.stash.push({ ...queued, origin: takeHandled(queued) })
         cell.hasForwarded = true
         if (cell.at === queued) cell.at = null
-        // That call would have returned this message too.
+        // An unstash between the call and the end of its handler includes this message.
         if (unstashes !== before) unstash(cell)
       })
     },
@@ -334,7 +334,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     log,
     signal: life.abort.signal,
     get remainingMs() {
-      // After an await any pending handler may be the caller.
+      // After an await, any pending handler may be reading it.
       const isAmbiguous = page.running !== cell && cell.pending.size > 1
       return isLive() && !isAmbiguous ? (cell.at?.origin?.remainingMs() ?? null) : null
     },

@@ -1,4 +1,4 @@
-/** What a class and its base classes keep outside the properties of an instance. */
+/** The ways in which a class and its base classes keep state outside the properties of an instance. */
 export interface ClassTraits {
   readonly hasPrivateFields: boolean
   /** The engine or an addon implements it. */

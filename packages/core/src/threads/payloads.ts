@@ -141,7 +141,7 @@ type Primitive = string | number | bigint | boolean | null | undefined
 /** A value in which addresses stand for refs. A structured clone keeps the identity of objects, so the lists identify its parts. */
 export type Parcel<Address> = Primitive | readonly [value: unknown, repairs?: Repairs<Address>]
 
-/** What the receiver needs to restore the parts that a structured clone changes. */
+/** The parts that a structured clone changes, and that the receiver restores. */
 interface Repairs<Address> {
   readonly addresses: readonly Address[]
   readonly buffers: readonly object[]

@@ -41,7 +41,7 @@ export function hasRunNoHandler(error: AskError): boolean {
   return NO_HANDLER_RAN in error
 }
 
-/** The same in all copies. */
+/** Marks the errors for which `hasRunHandler` is true. The same in all copies of Troupe. */
 const HANDLER_RAN: unique symbol = Symbol.for('troupe.handlerRan')
 
 export function markHandlerRan(error: AskError): void {

@@ -72,7 +72,7 @@ export class LateAnswers<M extends EndedMessage> {
   /** Applies the calls of a handler that has returned `value`. Takes `message.origin`, unless `value` is its answer now. */
   returned(message: M, value: unknown): void {
     if (this.#apply(value, message)) return
-    // A handler without a result, beside which no other one was pending, need not return the call.
+    // A handler without a result need not return the call, if no other handler was pending.
     if (value === undefined || value === Forwarded.instance) {
       for (const [result, call] of this.#open) {
         if (call.hasOneCandidate && call.turn >= message.turn) this.#apply(result, message)

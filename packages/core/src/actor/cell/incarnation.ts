@@ -76,7 +76,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   get remainingMs(): number | null {
     const cell = this.#cell
-    // After an await any pending handler may be the caller.
+    // After an await, any pending handler may be reading it.
     const isAmbiguous = cell.dispatcher.running !== cell && countPending(cell) > 1
     return this.#live && !isAmbiguous ? (cell.currentOrigin?.remainingMs() ?? null) : null
   }
@@ -220,7 +220,7 @@ export class Incarnation implements Context<AnyProtocol> {
     const { unstashes } = own
     return this.late('stash', new Forwarded(), (message) => {
       stash(cell, message, this)
-      // That call would have returned this message too.
+      // An unstash between the call and the end of its handler includes this message.
       if (own.unstashes !== unstashes) unstash(cell)
     })
   }
@@ -302,7 +302,10 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload))
   }
 
-  /** Whether a handler is pending, and the running code is not the start of one. A router has only one, and asks in place of its reply. */
+  /**
+   * Whether a handler is pending, and the running code is not the start of one. False for a router: it has only one pending handler, and
+   * needs the request of a reply immediately.
+   */
   protected get isAfterAwait(): boolean {
     const cell = this.#cell
     return cell.dispatcher.running !== cell && countPending(cell) > 0 && cell.actor.isRouter !== true

@@ -50,7 +50,7 @@ export class HandOver {
   readonly #context: Context<SingletonManager>
   readonly #peers: Peers
   readonly #name: string
-  /** How long it may take. Then the service stops at once. */
+  /** The time limit of a handover. Then the service stops immediately. */
   readonly #limitMs: number
 
   constructor(

@@ -327,7 +327,7 @@ class Managing {
     this.#departure.proceed(this.#tenure !== null, this.#tracker.host)
   }
 
-  /** A member that has answered in good times cannot hold up a later election, even if it crashes or stalls. */
+  /** Asks members early, so that one without a manager cannot delay a later election if it crashes or stalls. */
   #askAhead(): void {
     const { participants } = this.#candidates
     if (this.#ticks % TELL_EVERY === 0) participants.prune()

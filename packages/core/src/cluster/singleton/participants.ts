@@ -14,7 +14,7 @@ type Standing = 'asked' | 'absent' | 'present'
 /**
  * Finds out which members have not called `singleton` for one name. They neither host it nor vote.
  *
- * Why a member may call it later: a manager asks only after it has registered itself. So of two managers, the later one never finds
+ * A member may safely call it later, because a manager asks only after it has registered itself. So of two managers, the later one never finds
  * the earlier one absent, and needs its vote. The claim for that vote makes the later one present. The replicated registrations could
  * not replace the question, because two members that call at the same time would both find the other one missing.
  */

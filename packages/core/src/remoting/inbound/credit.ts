@@ -20,7 +20,7 @@ const MARK_ACCOUNTS: number = MAX_LANES / 8
 /** Less credit than an eighth of a window, or for fewer actors than this, goes with the next frame. */
 const WORTH_ACCOUNTS = 64
 
-/** And behind so many bytes for all actors, each message with its overhead, so that handled ones do not use up the sender's budget. */
+/** All accounts get a marker after so many bytes, overhead included, so that handled messages do not use up the sender's budget. */
 const MARK_ALL_BYTES: number = CLIENT_BUDGET_BYTES / 8
 
 /** The messages of a peer may exceed its budget by this much, because arrays and maps grow when they are decoded. */

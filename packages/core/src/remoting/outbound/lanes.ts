@@ -229,7 +229,7 @@ export class Lane {
     return this.hasCredit || !this.isCounted || this.#inFlight.ignoresCredit
   }
 
-  /** Whether more than a window waits. Such a burst must not delay the messages to other actors. */
+  /** Whether more than one window of messages is queued. Such a burst must not delay the messages to other actors. */
   get hasBurst(): boolean {
     return this.queued > WINDOW_MESSAGES || this.queuedBytes > WINDOW_BYTES
   }

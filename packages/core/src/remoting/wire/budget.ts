@@ -12,17 +12,18 @@ export const BACKLOG_SHARE: number = 7 / 8
 /** Each message counts as its payload plus this much. */
 export const OVERHEAD_BYTES = 200
 
-/** A peer's goodbye arrives in time behind this much. With more, a stop first waits until the peer has received it. */
+/** A goodbye arrives in time after so many queued bytes. With more, a stop first waits until the peer has received them. */
 export const TRIFLE_BYTES: number = 256 * 1024
 
-/** A stop waits for a peer that receives its messages at most so many times as long as for one that receives nothing. */
+/** A stop waits for a slow peer at most so many times `stopTimeoutMs`. */
 export const FINISH_FACTOR = 5
 
-/** The stop checks the link at this interval. Fewer bytes are no progress, because heartbeats leave too. */
+/** A stop checks the link at this interval. */
 export const POLL_MS = 10
+/** Fewer sent bytes are no progress, because heartbeats count too. */
 export const PROGRESS_BYTES: number = 16 * 1024
 
-/** The warning about a tell that its sender believes to be on its way, or that exceeds a budget. */
+/** The warning about a tell that is dropped after it was accepted, or that exceeds a budget. */
 export function lossWarning(reason: string, target: string, name: string): string {
   return `"${name.slice(0, 64)}" to ${target} is a dead letter (${reason}); see docs/errors.md#dead-letters`
 }
