@@ -12,8 +12,8 @@ const OF_TROUPE = Symbol.for('troupe.termination')
 /** The part of Node's `process` that is used. */
 export interface TerminableProcess {
   readonly pid: number
-  prependListener(name: string, listener: () => void): unknown
-  off(name: string, listener: () => void): unknown
+  prependListener(name: string, listener: (detail: unknown) => void): unknown
+  off(name: string, listener: (detail: unknown) => void): unknown
   listeners(name: string): readonly object[]
   emit(name: string, ...details: readonly unknown[]): boolean
   kill(pid: number, name: string): unknown
@@ -29,6 +29,8 @@ export class Termination {
   readonly #clock: Pick<Clock, 'now'>
   readonly #stops = new Set<() => Promise<unknown>>()
   readonly #listener = Object.assign(() => this.#signalled(), { [OF_TROUPE]: true })
+  /** The program runs on during the stop, and its asks fail. Such an error must not end the process before the cleanups. */
+  readonly #printUncaught = (error: unknown): void => console.error(`Uncaught during the stop at ${SIGNAL}:`, error)
   /** The time of the signal that has begun the stop; null before it. */
   #signalledMs: number | null = null
 
@@ -76,6 +78,7 @@ export class Termination {
       void Promise.resolve().then(() => this.#listen())
     } else {
       this.#signalledMs = nowMs
+      this.#process.prependListener('uncaughtException', this.#printUncaught)
       void this.stopAll().then(() => this.#raise())
     }
   }
@@ -88,6 +91,7 @@ export class Termination {
   #raise(): void {
     const process = this.#process
     this.#unlisten()
+    process.off('uncaughtException', this.#printUncaught)
     this.#signalledMs = null
     // Another copy of Troupe is still stopping, and raises the signal afterwards.
     if (process.listeners(SIGNAL).some((listener) => OF_TROUPE in listener)) return

@@ -1,3 +1,4 @@
+import type { UnawaitedAsks } from '../actor/ask/answer.ts'
 import type { Logger } from '../actor/logger.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { StopPhases } from './stop-phases.ts'
@@ -5,6 +6,7 @@ import type { StopPhases } from './stop-phases.ts'
 interface Stoppable {
   readonly runtime: Runtime
   readonly log: Logger
+  readonly unawaited: UnawaitedAsks
   readonly stopPhases: StopPhases
   readonly exitsWhenDown: boolean
 }
@@ -51,7 +53,10 @@ export class Shutdown {
   }
 
   #stopFor(cause: string): Promise<boolean> {
-    this.#system.log.info(`stops: ${cause}`)
+    const { log, runtime, unawaited } = this.#system
+    log.info(`stops: ${cause}`)
+    // The program does not know of the signal. A loop that repeats a refused ask must let the event loop turn.
+    unawaited.beforeFailure = () => new Promise((resolve) => runtime.scheduler.yield(resolve))
     return this.begin()
   }
 

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { EventEmitter } from 'node:events'
+import { mock } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -350,6 +351,45 @@ test('an unhandled SIGTERM stops all systems, also those of another copy of Trou
     t.deepEqual(stopped(), [true, true])
     t.deepEqual([process.raised, process.statuses, process.eventNames()], [['SIGTERM'], [], []])
   }
+})
+
+test('a loop of refused asks does not starve the stop at a SIGTERM', async (t) => {
+  const { process, runtime, systems } = await byDefault()
+  const ref = systems[0].spawn(actor('api', () => ({ hit: () => 1 })))
+  process.signal('SIGTERM')
+  await runtime.advance(1_000)
+  let hasTurned = false
+  runtime.scheduler.yield(() => {
+    hasTurned = true
+  })
+  const loop = async () => {
+    for (let i = 0; i < 100 && !hasTurned; i++) await ref.ask('hit').catch(() => {})
+    return hasTurned
+  }
+  const looping = loop()
+  // `advance` would turn the event loop before the ask has failed.
+  await new Promise(setImmediate)
+  await runtime.advance(1_000)
+
+  t.true(await looping)
+  t.deepEqual(process.raised, ['SIGTERM'])
+})
+
+test.serial('an uncaught error is printed, and does not end the stop at an unhandled SIGTERM', async (t) => {
+  const { process, runtime } = await byDefault()
+  const printed = mock.method(console, 'error', () => {})
+  t.teardown(() => printed.mock.restore())
+  const error = new Error('refused')
+  const isCaught = () => process.emit('uncaughtException', error)
+
+  t.false(isCaught())
+  process.signal('SIGTERM')
+  t.true(isCaught())
+  await runtime.advance(2_000)
+
+  t.false(isCaught())
+  t.is(printed.mock.calls[0].arguments[1], error)
+  t.deepEqual(process.raised, ['SIGTERM'])
 })
 
 test('a listener that the program adds later handles SIGTERM alone, for as long as it listens', async (t) => {

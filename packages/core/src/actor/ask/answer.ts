@@ -55,22 +55,14 @@ export class Answer extends Promise<unknown> {
 
 function ignore(): void {}
 
-/**
- * Rejects two turns of the microtask queue later: by then the engine knows who awaits it, and the error's stack
- * names the caller of `ask` instead of the timer or the handler that ended it.
- */
-export async function failing(makeError: () => Error): Promise<never> {
-  await undefined
-  await undefined
-  throw makeError()
-}
-
 /** Reports failures that nobody has awaited: an `await` was forgotten, mostly. The process and its actors go on. */
 export class UnawaitedAsks {
   readonly #after: (delayMs: number, task: () => void) => Cancellable
   readonly #report: (failure: UnawaitedAsk) => void
   readonly #failed = new Map<Answer, () => UnawaitedAsk>()
   #isClosed = false
+  /** Once set, each failure waits for its promise. */
+  beforeFailure: (() => Promise<void>) | null = null
 
   constructor(after: (delayMs: number, task: () => void) => Cancellable, report: (failure: UnawaitedAsk) => void) {
     this.#after = after
@@ -91,7 +83,7 @@ export class UnawaitedAsks {
     const answer: Answer = new Answer((resolve) => {
       const reject = (makeError: () => Error): void =>
         resolve(
-          failing(() => {
+          this.failing(() => {
             const error = makeError()
             this.failed(answer, () => ({ type: 'unawaited-ask', asker, target: `${target}`, message, error }))
             return error
@@ -112,6 +104,16 @@ export class UnawaitedAsks {
       work().then(resolve, (error) => reject(() => error))
     })
     return answer as Promise<T>
+  }
+
+  /**
+   * Rejects two turns of the microtask queue later: by then the engine knows who awaits it, and the error's stack
+   * names the caller of `ask` instead of the timer or the handler that ended it.
+   */
+  async failing(makeError: () => Error): Promise<never> {
+    await this.beforeFailure?.()
+    await undefined
+    throw makeError()
   }
 
   /** An answer is about to be rejected. */

@@ -4,7 +4,7 @@ import { currentScope, type Scope } from '../../runtime/scope.ts'
 import { Deadline, type LazyTimeout, type TimerQueue } from '../../runtime/timer-queue.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import { AbortTasks, onAbort } from './abort-signals.ts'
-import { Answer, failing, type UnawaitedAsks } from './answer.ts'
+import { Answer, type UnawaitedAsks } from './answer.ts'
 import {
   ABANDONED,
   AskError,
@@ -443,7 +443,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   /** Fails whoever waits. */
   protected failWith(makeError: () => Error): void {
     this.#resolve(
-      failing(() => {
+      this.#target.unawaited.failing(() => {
         const error = makeError()
         this.#target.unawaited.failed(this.#answer!, () => {
           const { askerPath: asker, target, asked: message } = this
