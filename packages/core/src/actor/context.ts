@@ -49,6 +49,8 @@ export interface AnyActor {
   readonly isUrgent?: boolean
   /** Set by `asRouter`. For the packages of Troupe. */
   readonly isRouter?: boolean
+  /** Limits a graceful stop's wait for begun requests below `stopTimeoutMs`, in ms. For the packages of Troupe. */
+  readonly maxFinishingMs?: number
   /** Set by `neverRefused`. For the packages of Troupe. */
   readonly isNeverRefused?: boolean
   /** Set by `builtIn`. For the packages of Troupe. */

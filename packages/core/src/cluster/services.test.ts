@@ -143,6 +143,50 @@ test('the next host of a singleton handles the messages sent meanwhile in order,
   await cluster.world.stop()
 })
 
+/** Stops the host of a singleton that has a long poll open, and a reply that takes 200 ms. @param busyMs delays the drain */
+async function handOverWithPoll(busyMs: number) {
+  const cluster = new Cluster()
+  const members = await cluster.three()
+  const { world } = cluster
+  const service = (name: string) => () =>
+    actor('shop', (ctx) => ({
+      poll: () => ctx.reply(),
+      sell() {
+        const reply = ctx.reply()
+        world.time.scheduler.after(200, () => reply.resolve('sold'))
+        return reply
+      },
+      work: () => new Promise((resolve) => void world.time.scheduler.after(busyMs, resolve)),
+      where: () => name,
+    }))
+  const [, ref] = members.map(({ system }) =>
+    singleton(system, { name: 'shop', service: service(system.name), handOverMs: 2_000 }),
+  )
+  await world.during(ref.ask('where'))
+  ref.ask('poll', undefined, { timeoutMs: 60_000 }).catch(() => {})
+  const sold = ref.ask('sell')
+  ref.tell('work')
+  await world.time.advance(10)
+  const beganMs = world.time.clock.now()
+  void members[0].system.stop()
+  await world.time.advance(300)
+  const host = await world.during(ref.ask('where', undefined, { timeoutMs: 60_000 }))
+  const pauseMs = world.time.clock.now() - beganMs
+  await world.stop()
+  return { answers: [await sold, host], pauseMs }
+}
+
+test('a handover waits for deferred replies for half of handOverMs, and not beyond its own limit', async (t) => {
+  for (const [busyMs, maxPauseMs] of [
+    [0, 1_500],
+    [1_900, 2_500],
+  ]) {
+    const { answers, pauseMs } = await handOverWithPoll(busyMs)
+    t.deepEqual(answers, ['sold', 'n2'])
+    t.true(pauseMs < maxPauseMs, `${pauseMs} ms`)
+  }
+})
+
 test('each restart of a singleton has a later fence, also in its set-up', async (t) => {
   const cluster = new Cluster()
   const [a] = await cluster.three()

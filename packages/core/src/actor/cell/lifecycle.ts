@@ -101,6 +101,12 @@ function stopAfterQueued(cell: Cell, limitMs: number): void {
   })
 }
 
+/** Stops gracefully, but waits neither for queued tells nor for the begun requests of the actor and its descendants. */
+export function stopWithoutFinishing(cell: Cell): void {
+  stopNow(cell)
+  if (cell.ending !== null) cell.ending.requestsDueMs = cell.host.timers.nowMs()
+}
+
 function stopNow(cell: Cell): void {
   const { ending } = cell
   if (ending?.draining === true) {
@@ -317,7 +323,7 @@ export function reserveTimeForRequests(cell: Cell): number {
     if (ending.phase === OVER) return 0
     if (ending.requestsDueMs === null) {
       const leftMs = ending.limit === null ? timeToStopMs(stopping) : timers.remainingMs(ending.limit)
-      ending.requestsDueMs = nowMs + leftMs
+      ending.requestsDueMs = nowMs + Math.min(leftMs, stopping.actor.maxFinishingMs ?? leftMs)
       ending.endWait()
       ending.limit = timers.after(leftMs + timeToStopMs(stopping), () => overdue(stopping))
     }

@@ -1,3 +1,5 @@
+import { cellOf } from '../../actor/cell/children.ts'
+import { stopWithoutFinishing } from '../../actor/cell/lifecycle.ts'
 import type { Context } from '../../actor/context.ts'
 import type { Deferred } from '../../actor/protocol.ts'
 import { queuedFor } from '../../actor/queued-for.ts'
@@ -95,7 +97,8 @@ export class HandOver {
       this.#context.log.warn(
         `singleton "${this.#name}" stops with unhandled messages, which are dead letters; see handOverMs`,
       )
-    this.#context.stop(ref)
+    const cell = cellOf(ref)
+    if (cell !== null) stopWithoutFinishing(cell)
   }
 }
 

@@ -1,5 +1,5 @@
 import { actor, hosted } from '../../actor/actor.ts'
-import type { Actor, Context } from '../../actor/context.ts'
+import type { Actor, AnyActor, Context } from '../../actor/context.ts'
 import { type Deferred, type Protocol, protocol } from '../../actor/protocol.ts'
 import { ActorRef, type Ref } from '../../actor/ref.ts'
 import { checkActor } from '../../actor/spawn-options.ts'
@@ -357,10 +357,10 @@ interface Made {
  * @param started called with the token at each start
  */
 function incarnations(
-  { service, name }: SingletonSettings<never>,
+  { service, name, handOverMs }: SingletonSettings<never>,
   tenure: Tenure,
   started: (fence: number) => void,
-): Actor<never> {
+): Actor<never> & Pick<AnyActor, 'maxFinishingMs'> {
   const make = (): Made => {
     const fence = tenure.nextFence()
     try {
@@ -376,6 +376,8 @@ function incarnations(
   const { id, options } = next.actor
   return {
     id,
+    // No node serves requests during this wait, and a long poll would use all of it.
+    maxFinishingMs: handOverMs / 2,
     setup: (context, args) => {
       const made = next ?? make()
       next = null
