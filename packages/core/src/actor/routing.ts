@@ -88,7 +88,9 @@ export function tryTell(to: AnyRef, name: string, payload: unknown, caller: Call
   const cell = cellOf(to)
   const { waiting } = cell
   if (waiting !== null && (waiting.rejectsTell !== null || waiting.outlet?.isFull === true)) return false
-  return caller === null ? to.tell(name, payload) : cell.enqueue(new CallerTell(name, caller), payload)
+  if (caller !== null) return cell.enqueue(new CallerTell(name, caller), payload)
+  // A dead letter is final, so its message counts as taken.
+  return to.tell(name, payload) || to.reportsRejections
 }
 
 /** Reports a tell that a router has accepted and cannot pass on. */

@@ -79,11 +79,12 @@ export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
 export { Fifo } from '../mailbox/fifo.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
-export { whenSilent } from '../remoting/peers/remote-ref.ts'
+export { isNodeDown, whenSilent } from '../remoting/peers/remote-ref.ts'
 export { type DueAsk, type EarlierQueue, LATER_WORK } from '../runtime/admission.ts'
 export { checkFormat } from '../runtime/disk.ts'
 export { RenewedSet } from '../runtime/renewed.ts'
 export { resumeAfterWork } from '../supervision/strategies.ts'
+export { hasWithdrawn } from '../system/receptionist.ts'
 
 // For testkit
 

@@ -1,6 +1,7 @@
 import type { Registry, SubscribeOptions } from '../actor/cell/cell-host.ts'
+import { LocalRef } from '../actor/cell/local-ref.ts'
 import type { Protocol } from '../actor/protocol.ts'
-import { ActorRef, type Ref } from '../actor/ref.ts'
+import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { ServiceNotFoundError } from '../errors.ts'
 import type { TimerQueue } from '../runtime/timer-queue.ts'
 
@@ -84,6 +85,11 @@ export class Receptionist implements Registry {
     const others = protocols.filter((other) => other !== protocol)
     this.#protocolsOf.set(ref, others)
     this.#changeHere(protocol, [], [ref])
+  }
+
+  /** Whether an actor of another node is registered under `protocol`. */
+  hasRemote(protocol: string, ref: ActorRef<never>): boolean {
+    return this.#nodes.get(ref.nodeUid)?.get(protocol)?.has(ref.id) === true
   }
 
   /** All registered under `protocol`, those on this node first. */
@@ -234,4 +240,11 @@ export class Receptionist implements Registry {
       if (listeners.size === 0 && this.#listeners.get(protocol) === listeners) this.#listeners.delete(protocol)
     }
   }
+}
+
+/** Whether an actor of another node is no longer registered. The subscriber `self` learns that only behind the messages in its mailbox. */
+export function hasWithdrawn(self: AnyRef, protocol: string, ref: AnyRef): boolean {
+  if (!(self instanceof LocalRef) || ref instanceof LocalRef) return false
+  const { registry } = self.target.host
+  return registry instanceof Receptionist && !registry.hasRemote(protocol, ref as ActorRef<never>)
 }

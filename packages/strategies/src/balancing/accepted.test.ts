@@ -1,5 +1,6 @@
 // What a router has accepted is handled once, or reported.
 import { actor, bounded, createSystem, oneForAll, protocol, relayed, SeededRandom } from '@troupe/core'
+import { singleton } from '@troupe/core/cluster'
 import { manualRuntime } from '@troupe/core/testing'
 import { times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
@@ -39,7 +40,7 @@ async function stage() {
     return within(runtime, system.find(Mail))
   }
   const front = (targets, options) => system.spawn(balancer({ strategy: new RoundRobin(), targets, ...options }))
-  return { runtime, system, warnings, deadLetters, handled, mailer, remote, front }
+  return { runtime, system, warnings, deadLetters, handled, mailer, start, remote, front }
 }
 
 const numbers = (length) => Array.from({ length }, (_, i) => i)
@@ -137,6 +138,11 @@ const DROPS = {
     system.spawn(
       group([system.spawn(mailer(1), { mailbox: bounded({ capacity: 5 }) })], { strategy: new RoundRobin() }),
     ),
+  'a group with a stopped routee': ({ system, mailer }) => {
+    const routee = system.spawn(mailer())
+    void system.stop(routee)
+    return system.spawn(group([routee], { strategy: new RoundRobin() }))
+  },
   'a node without a handler': ({ system }) => system.spawn(node(actor('deaf', () => ({})))),
   'a node whose stop times out': ({ runtime, system, mailer }) => {
     const ref = system.spawn(node(mailer(300), { maxInFlight: 2 }))
@@ -159,6 +165,59 @@ for (const [name, start] of Object.entries(DROPS))
     t.true(deadLetters.length > 0)
     t.regex(warnings.join(), /"send"/)
   })
+
+const ROUTERS = {
+  balancer: (targets) => balancer({ strategy: new RoundRobin(), targets }),
+  'balancer by key': (targets) => balancer({ strategy: new HashBalancing(), targets, key: (_, mail) => mail }),
+  group: (targets) => group(targets, { strategy: new RoundRobin() }),
+}
+
+for (const [name, router] of Object.entries(ROUTERS))
+  test(`a ${name} gives no tell to a node that is down, although that notice is still queued (law 26)`, async (t) => {
+    const { runtime, system, mailer, start, handled, deadLetters } = await stage()
+    const there = await start('there', [system.address])
+    there.register(Mail, there.spawn(mailer()))
+    const ref = system.spawn(router([await within(runtime, system.find(Mail)), system.spawn(mailer())]))
+    await runtime.settle()
+    const lost = system.findAll(Mail)[0]
+    await within(runtime, there.stop())
+
+    ref.tell('$add', lost)
+    tellAll(ref, numbers(100))
+    await runtime.advance(1_000)
+    t.deepEqual([handled.toSorted((a, b) => a - b), deadLetters], [numbers(100), []])
+  })
+
+test('a balancer gives no tell to a target that has withdrawn, although that notice is still queued (law 26)', async (t) => {
+  const { runtime, system, mailer, start, handled } = await stage()
+  const there = await start('there', [system.address])
+  const leaving = there.spawn(actor(Mail, () => ({ send() {} })))
+  there.register(Mail, leaving)
+  system.register(Mail, system.spawn(mailer()))
+  const ref = system.spawn(balancer({ strategy: new RoundRobin(), follow: Mail }))
+  await runtime.advance(100)
+  const listed = system.findAll(Mail)
+  void there.stop(leaving)
+  await runtime.advance(100)
+
+  ref.tell('$followed', listed)
+  tellAll(ref, numbers(100))
+  await runtime.advance(1_000)
+  t.is(handled.length, 100)
+})
+
+test('a tell that a full singleton reports as a dead letter is not sent again (law 26)', async (t) => {
+  const runtime = manualRuntime()
+  const transport = memoryNetwork().transport()
+  const system = await createSystem({ name: 'here', runtime, log: false, transport, membership: true })
+  const outcomes = []
+  system.events.subscribe((event) => event.type === 'dead-letter' && outcomes.push(event.payload))
+  const service = () => actor(Mail, () => ({ send: (mail) => void outcomes.push(mail) }))
+  const targets = [singleton(system, { name: 'mail', service, bufferMessages: 2 })]
+  tellAll(system.spawn(balancer({ strategy: new RoundRobin(), targets })), numbers(5))
+  await runtime.advance(5_000)
+  t.deepEqual(outcomes.toSorted(), numbers(5))
+})
 
 test('a draining node rejects tells, so its balancer sends them elsewhere (law 26)', async (t) => {
   const { runtime, system, mailer, front, handled } = await stage()

@@ -108,7 +108,7 @@ export function balancer(options: BalancerOptions<AnyProtocol>): Actor<BalancerC
   const definition = actor(
     token,
     (ctx) => {
-      const started = new Balancer(ctx, withRandom(options.strategy, ctx.random), settings)
+      const started = new Balancer(ctx, withRandom(options.strategy, ctx.random), settings, options.follow?.id ?? null)
       for (const target of options.targets ?? []) started.$add(target)
       if (options.follow !== undefined) subscribeTo(ctx, options.follow)
       return started
@@ -128,7 +128,7 @@ class Balancer {
   readonly #key: KeyFinder
   #sequence = 0
 
-  constructor(ctx: Context<Inner>, strategy: BalancingStrategy, settings: BalancerSettings) {
+  constructor(ctx: Context<Inner>, strategy: BalancingStrategy, settings: BalancerSettings, follows: string | null) {
     const parts = partsOf(settings, ctx.clock.now())
     const bounds = {
       maxInFlight: settings.maxInFlight,
@@ -141,7 +141,7 @@ class Balancer {
     const needsKeys = strategy.byKey === true || parts.affinity !== null
     this.#key = needsKeys ? requiringKeys(settings.key) : settings.key
     this.#targets = new TargetSet(ctx, bounds, settings.fullTimeoutMs)
-    this.#sender = new Sender(ctx, this.#targets, strategy, settings, parts)
+    this.#sender = new Sender(ctx, this.#targets, strategy, settings, parts, follows)
     ctx.onStop(() => this.#targets.idle())
     if (strategy.probeEveryMs !== undefined) ctx.every(strategy.probeEveryMs, '$probe')
   }

@@ -47,6 +47,11 @@ export class RemoteRef<P> extends ActorRef<P> {
     return association?.connected ? association : null
   }
 
+  /** Whether its node is down or has left. Without an association, it dials that node, as a message would. */
+  get isDown(): boolean {
+    return this.#association()?.isDown ?? true
+  }
+
   get isOfClient(): boolean {
     return this.#known?.peer.role === 'client'
   }
@@ -302,4 +307,9 @@ class RelayedAsk extends PendingAsk {
  */
 export function whenSilent(ref: AnyRef, limitMs: number, listener: () => void): () => void {
   return ref instanceof RemoteRef ? ref.whenSilent(limitMs, listener) : () => {}
+}
+
+/** Whether the node of an actor is down or has left. A watcher learns that only behind the messages in its mailbox. */
+export function isNodeDown(ref: AnyRef): boolean {
+  return ref instanceof RemoteRef && ref.isDown
 }

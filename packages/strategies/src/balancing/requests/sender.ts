@@ -3,6 +3,8 @@ import {
   type Backlog,
   finishBeforeStop,
   hasRoomFor,
+  hasWithdrawn,
+  isNodeDown,
   isStopping,
   relayedByRouter,
   tryTell,
@@ -45,6 +47,8 @@ export class Sender implements Backlog {
   readonly #selection: Selection
   readonly #health: Health
   readonly #parts: BalancerParts
+  /** The id of the protocol that the balancer follows, or null. */
+  readonly #follows: string | null
   readonly #becameIdle: () => void
   /** The version of the targets for which queued requests have their owners. */
   #version = -1
@@ -58,7 +62,9 @@ export class Sender implements Backlog {
     strategy: BalancingStrategy,
     { awayTimeoutMs, queue }: BalancerSettings,
     parts: BalancerParts,
+    follows: string | null,
   ) {
+    this.#follows = follows
     this.#ctx = ctx
     this.#targets = targets
     this.#parts = parts
@@ -164,7 +170,7 @@ export class Sender implements Backlog {
     if (changesAtMs < Number.POSITIVE_INFINITY) this.#ctx.timer('retry').after(changesAtMs - nowMs, '$retry')
   }
 
-  /** Call it in the context of the request. @returns false for a tell that has to wait, because its target is full */
+  /** Call it in the context of the request. @returns false for a tell that has to wait, because its target is full or gone */
   #send(target: Member, request: Request, nowMs: number): boolean {
     if (request.reply !== null) this.#sendAsk(target, request, nowMs)
     else if (!this.#tell(target, request)) {
@@ -175,12 +181,18 @@ export class Sender implements Backlog {
     return true
   }
 
-  #tell({ ref }: Member, { name, payload, caller }: Request): boolean {
+  #tell(target: Member, { name, payload, caller }: Request): boolean {
+    const { ref } = target
     const isTaken = tryTell(ref, name, payload, caller)
     if (isTaken !== null) return isTaken
-    if (!hasRoomFor(ref, payloadSize(payload))) return false
+    if (this.#isGone(target) || !hasRoomFor(ref, payloadSize(payload))) return false
     passOn(this.#ctx, ref, name, payload, caller)
     return true
+  }
+
+  /** Whether a target of another node is down or leaving. The notice of that may wait behind a burst in the mailbox. */
+  #isGone({ ref, followed }: Member): boolean {
+    return isNodeDown(ref) || (followed && this.#follows !== null && hasWithdrawn(this.#ctx.self, this.#follows, ref))
   }
 
   /** The request counts as in flight until it is answered or queued again. */
@@ -387,8 +399,10 @@ export class Sender implements Backlog {
   isFinished(): boolean {
     this.sendQueued()
     const nowMs = this.#ctx.clock.now()
-    const isInService = ({ draining, isFar, capacity, ref }: Member): boolean =>
-      !draining && !isFar && !capacity.isAway(nowMs) && !isStopping(ref)
+    const isInService = (target: Member): boolean => {
+      const { draining, isFar, capacity, ref } = target
+      return !draining && !isFar && !capacity.isAway(nowMs) && !isStopping(ref) && !this.#isGone(target)
+    }
     const mayBeServed = (owner: Member | null): boolean =>
       owner === null ? this.#targets.all.some(isInService) : isInService(owner)
     return this.#targets.isIdle && !this.queue.waitsFor(mayBeServed)

@@ -11,6 +11,7 @@ import {
 } from '@troupe/core'
 import {
   captureContext,
+  isNodeDown,
   relay,
   relayedByRouter,
   type SharedQueue,
@@ -18,7 +19,7 @@ import {
   waitingFor,
 } from '@troupe/core/hooks/internal'
 import { askingFor, Forwarded, is, type OptionCheck } from '@troupe/core/internal'
-import { type AnyProtocol, passOn, refuse, refuseObserver } from '../../relay.ts'
+import { type AnyProtocol, passOn, refuse, refuseObserver, warnOfTell } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
 import { type KeyFinder, keyBy, keyOfPayload, requiringKeys } from '../key-of-payload.ts'
@@ -160,6 +161,11 @@ export class Router {
       return refuse(this.#ctx, name, error)
     }
     if (target === undefined) return this.#routeToNobody(name, payload, remainingMs !== null)
+    if (remainingMs === null && isNodeDown(target.ref)) {
+      // The notice of its end waits behind the other messages.
+      this.targets.drop(target.ref)
+      return this.#route(name, payload)
+    }
     if (remainingMs === null) return passOn(this.#ctx, target.ref, name, payload, this.#ctx.caller)
     if (this.#counts) return this.#relay(target, name, payload, remainingMs)
     return relay(this.#ctx, target.ref, name, payload)
@@ -210,6 +216,7 @@ export class Router {
 
   #routeToNobody(name: string, payload: unknown, asked: boolean): unknown {
     if (asked) return this.#ctx.replyError(new NoRouteesError(this.#ctx.self.path))
+    warnOfTell(this.#ctx, name, new NoRouteesError(this.#ctx.self.path))
     this.#nobody ??= this.#ctx.spawn(nobody, { name: 'no-routees' })
     return passOn(this.#ctx, this.#nobody, name, payload)
   }
