@@ -1,13 +1,13 @@
 import { InvalidOptionError } from '@troupe/core'
 
-/** Returns the key of a message, or undefined if it has none. A number counts as its digits. */
-export type KeyFinder = (name: string, payload: unknown) => string | number | undefined
+/** Returns the key of a message, or undefined if it has none. A number or a bigint counts as its digits. */
+export type KeyFinder = (name: string, payload: unknown) => string | number | bigint | undefined
 
-/** The key of a request: the payload itself if it is a string, else its `key` if that is a string or a number. */
+/** The key of a request: the payload itself if it is a string, else its `key` if that is a string, a number or a bigint. */
 export function keyOfPayload(_name: string, payload: unknown): string | undefined {
   if (typeof payload === 'string') return payload
   if (typeof payload !== 'object' || payload === null || !('key' in payload)) return undefined
-  return typeof payload.key === 'string' || typeof payload.key === 'number' ? `${payload.key}` : undefined
+  return isKey(payload.key) ? `${payload.key}` : undefined
 }
 
 /**
@@ -17,8 +17,7 @@ export function keyOfPayload(_name: string, payload: unknown): string | undefine
  */
 export function keyBy(find: KeyFinder, name: string, payload: unknown): string | undefined {
   const key: unknown = find(name, payload)
-  if (typeof key === 'string') return key
-  if (typeof key === 'number') return `${key}`
+  if (isKey(key)) return `${key}`
   if (key === undefined || key === null) return undefined
   throw new InvalidOptionError('balancing', 'key', 'a function that returns a string, a number or undefined', key)
 }
@@ -36,4 +35,8 @@ export function requiringKeys(
     if (key !== undefined || payload === undefined) return key
     throw new InvalidOptionError('balancing', `key of ${name}`, `a string or a number; ${advice}`, key)
   }
+}
+
+function isKey(value: unknown): value is string | number | bigint {
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint'
 }

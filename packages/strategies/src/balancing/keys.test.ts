@@ -184,6 +184,16 @@ test('BoundedRingHash spills a hot key, also inside Zones', async (t) => {
   t.deepEqual(split(), ['hot'])
 })
 
+test('a bigint key has the target of its digits', async (t) => {
+  const { runtime, system } = await stage()
+  const targets = [0, 1, 2, 3].map((id) => system.spawn(actor('target', () => ({ who: () => id }))))
+  for (const options of [{}, { key: (_name, payload) => payload.key }]) {
+    const front = system.spawn(group(targets, { strategy: new HashBalancing(), ...options }))
+    const targetsOf = (keys) => within(runtime, Promise.all(keys.map((key) => front.ask('who', { key }))))
+    t.deepEqual(await targetsOf([1n, 2n, 3n, 4n]), await targetsOf(['1', '2', '3', '4']))
+  }
+})
+
 test('routing by key refuses a payload without a key, but not a message without a payload (law 25)', async (t) => {
   const { runtime, system, owner } = await stage()
   const echo = actor('echo', () => ({ unhandled: () => 1 }))
