@@ -17,7 +17,7 @@ import {
   Tagged,
   viewItem,
 } from './forms.ts'
-import { answersAll, hidesState } from './hidden-state.ts'
+import { answersAll, hidesState, isOpaqueSubclass } from './hidden-state.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
 import { BYTES_TAG, isBuffer, Marked, markedArrayBuffer, markedTemporal } from './marks.ts'
 import { putHalves } from './text.ts'
@@ -218,6 +218,7 @@ function write(value: unknown, from: number, depth: number): number {
 function writeObject(value: object, from: number, depth: number): number {
   if (depth >= MAX_DEPTH) return NOT_ENCODED
   if (Array.isArray(value)) {
+    if (isOpaqueSubclass(value)) return NOT_ENCODED
     const { length } = value
     let at = writeHead(0x80, length, from)
     for (let i = 0; i < length && at !== NOT_ENCODED; i++) at = write(value[i], at, depth + 1)
@@ -274,6 +275,7 @@ function writeInstance(value: object, at: number, depth: number, isJson: boolean
     case 'Map':
       return writeMap(value as Map<unknown, unknown>, writeHead(0xc0, MAP_TAG, at), depth + 1)
     case 'Error':
+      if (isOpaqueSubclass(value)) return NOT_ENCODED
       return writeTagged(ERROR_TAG, piecesOfError(value as Error), at, depth)
     case 'ArrayBuffer':
       return writeMarked(markedArrayBuffer(value as ArrayBuffer), at, depth)

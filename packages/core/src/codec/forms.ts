@@ -1,6 +1,6 @@
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { FrameTooLargeError, NotSerializableError, toError } from '../errors.ts'
-import { describeHidden, hidesState, nameOf } from './hidden-state.ts'
+import { describeHidden, hidesState, isOpaqueSubclass, nameOf } from './hidden-state.ts'
 import {
   BYTES_TAG,
   isBuffer,
@@ -127,7 +127,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
 
   /** @param isJson whether `toJSON` has returned this value: then its own is not called */
   const visitObject = (value: object, depth: number, isJson = false): unknown => {
-    if (Array.isArray(value)) {
+    if (Array.isArray(value) && !isOpaqueSubclass(value)) {
       const items: unknown[] = []
       // A loop, because `map` would skip holes.
       for (let i = 0; i < value.length; i++) items.push(step(i, value[i], depth + 1))
@@ -166,7 +166,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     const refusal = REFUSED[kind]
     if (refusal !== undefined) throw new Refusal(refusal)
     if (kind === 'Date') return tagged(DATE_TAG, (value as Date).getTime() / 1000, depth)
-    if (kind === 'Error') return tagged(ERROR_TAG, piecesOfError(value as Error), depth)
+    if (kind === 'Error' && !isOpaqueSubclass(value)) return tagged(ERROR_TAG, piecesOfError(value as Error), depth)
     if (kind === 'ArrayBuffer') return markedArrayBuffer(value as ArrayBuffer)
     if (kind === 'Set') {
       const items = [...(value as Set<unknown>)]

@@ -163,6 +163,51 @@ test('an instance with hidden state is refused on each way, also beside public f
     for (const value of hidden) t.throws(() => send({ list: [value] }), { message: /hidden state|clone/ }, way)
 })
 
+test('a declared private field is refused however it is read, also in a subclass of a built-in class (law 31)', (t) => {
+  class Price {
+    currency = "it's"
+    #cents = 5
+    static centsOf(price) {
+      return price.#cents
+    }
+  }
+  class HttpError extends Error {
+    #status = 404
+    get status() {
+      return this.#status
+    }
+  }
+  class Page extends Array {
+    #total = 1
+    get total() {
+      return this.#total
+    }
+  }
+  const minified = new Function('return new class{a=1;static#b;#c(){}#d}')()
+  for (const [way, send] of ways)
+    for (const value of [new Price(), new HttpError(), Page.of(1), minified])
+      t.throws(() => send({ list: [value] }), { message: /hidden state/ }, way)
+})
+
+test('private methods, static private fields and a # in a string or a comment are no hidden state', (t) => {
+  const value = new Function(`return new class {
+    static #next = 1
+    n = 1
+    /*
+    #old = 1
+    */
+    #log() {}
+    get #style() { return 'a;#fff;' }
+    static make() { return this.#next++ }
+    run() { return [this.#style].map(this.#log) }
+  }`)()
+  for (const [way, send] of ways) t.deepEqual(send([value]), [{ n: 1 }], way)
+})
+
+test('a URL arrives as its string on each way', (t) => {
+  for (const [way, send] of ways) t.deepEqual(send({ url: new URL('http://a/b') }), { url: 'http://a/b' }, way)
+})
+
 test('an instance with toJSON or with only public fields converts on each way', (t) => {
   class Money {
     #cents = 5

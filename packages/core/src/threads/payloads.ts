@@ -2,7 +2,7 @@ import { types } from 'node:util'
 import { isMarkedAsUntransferable, MessagePort } from 'node:worker_threads'
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { piecesOfError } from '../codec/forms.ts'
-import { describeHidden, hidesState } from '../codec/hidden-state.ts'
+import { describeHidden, hidesState, isOpaqueSubclass } from '../codec/hidden-state.ts'
 import { temporalTypeOf } from '../codec/marks.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
 import { InvalidOptionError } from '../errors.ts'
@@ -223,7 +223,7 @@ function contentsOf(value: object): Contents {
     else if (isInstance && ArrayBuffer.isView(one)) views.push(one)
     else if (isInstance && isLostInClone(one)) opaque.push(one)
     else for (const part of partsOf(one)) if (isObject(part)) found.add(part)
-    if (isInstance && Error.isError(one)) errors.push(one)
+    if (isInstance && Error.isError(one) && !isOpaqueSubclass(one)) errors.push(one)
   }
   const partial = [...Map.groupBy(views, ({ buffer }) => buffer)].flatMap(([buffer, parts]) => {
     if (!types.isArrayBuffer(buffer) || found.has(buffer) || marked.get(value)?.includes(buffer)) return []
@@ -239,6 +239,8 @@ const clonedAsPlain = /* @__PURE__ */ new WeakMap<object, boolean>()
 
 /** @throws for a class of the platform that cannot be cloned */
 function isLostInClone(value: object): boolean {
+  // A clone of a `URL` throws.
+  if (value instanceof URL || isOpaqueSubclass(value)) return true
   if (types.isMap(value) || types.isSet(value) || Error.isError(value) || isMovable(value)) return false
   if (temporalTypeOf(value) !== undefined) return true
   const prototype: object | null = Object.getPrototypeOf(value)
@@ -295,7 +297,7 @@ function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
 }
 
 function isPlain(value: object): boolean {
-  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+  return Array.isArray(value) ? !isOpaqueSubclass(value) : Object.getPrototypeOf(value) === Object.prototype
 }
 
 function isObject(value: unknown): value is object {

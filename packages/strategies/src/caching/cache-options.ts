@@ -33,7 +33,7 @@ export interface CacheOptions<V> {
   readonly version?: string | number | undefined
   /**
    * Whether the writer, the loader and all readers share one object, which none of them may change. That saves the time of the
-   * copies, and admits instances with private fields. Default false: each gets a copy.
+   * copies, and admits instances with private members. Default false: each gets a copy.
    */
   readonly shareValues?: boolean
   /** How long a value is fresh, in ms. Default: until it is evicted. */

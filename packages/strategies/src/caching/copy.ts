@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
 import { describeHidden } from '@troupe/core/hooks/internal'
-import { ActorRef, classTraitsOf } from '@troupe/core/internal'
+import { ActorRef, classTraitsOf, hasPrivateMembers } from '@troupe/core/internal'
 
 type Fields = Record<PropertyKey, unknown>
 
@@ -105,8 +105,7 @@ function platformCopyOf(value: object): object | null {
 
 /** Returns an empty object of an instance's built-in base class. @throws {InvalidOptionError} if properties cannot complete it */
 function baseOf(value: object): object {
-  const { hasPrivateFields, isNative } = classTraitsOf(value)
-  if (!hasPrivateFields) {
+  if (!hasPrivateMembers(value) && !hasBoundMembers(value)) {
     // The names are the same in each realm, such as the one in which Jest runs a test.
     const name = Object.prototype.toString.call(value).slice('[object '.length, -1)
     if (Array.isArray(value)) return []
@@ -114,10 +113,23 @@ function baseOf(value: object): object {
     if (value instanceof Set) return new Set()
     if (name === 'Date') return new Date((value as Date).getTime())
     if (name === 'Error') return new Error()
-    if (!isNative && (name === 'Object' || Object.keys(value).length > 0)) return {}
+    if (!classTraitsOf(value).isNative && (name === 'Object' || Object.keys(value).length > 0)) return {}
   }
   const expected = `data that can be copied for each reader, without ${describeHidden(value)}; if no reader changes it, set shareValues`
   throw new InvalidOptionError('cache value', 'value', expected, value)
+}
+
+/** Whether an instance of a class has an accessor, an arrow function or a bound function of its own. Its copy would reach the original. */
+function hasBoundMembers(value: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(value)
+  // A plain object or an array, of any realm, shares its functions.
+  if (prototype === null || Object.getPrototypeOf(prototype) === null || Array.isArray(prototype)) return false
+  return Reflect.ownKeys(value).some((key) => {
+    const property = Object.getOwnPropertyDescriptor(value, key)!
+    if (!('value' in property)) return !(key === 'stack' && Error.isError(value))
+    // A function with a `prototype` takes its `this` from the call.
+    return typeof property.value === 'function' && !Object.hasOwn(property.value, 'prototype')
+  })
 }
 
 function isObject(value: unknown): value is object {

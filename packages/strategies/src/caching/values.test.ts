@@ -148,3 +148,28 @@ for (const [name, setup] of Object.entries(setups)) {
       await t.throwsAsync(ask(message, payload), { message: /string/ })
   })
 }
+
+test('an instance whose copy would throw or reach the original is refused (C9)', async (t) => {
+  class Order {
+    lines = [1]
+    #sum() {
+      return this.lines.length
+    }
+    total() {
+      return this.#sum()
+    }
+  }
+  class Cart {
+    items = []
+    add = (item) => this.items.push(item)
+  }
+  const observed = Object.defineProperty(new Line(), 'size', { get: () => 1 })
+  const { ask } = await stage((system) => system.spawn(cache(new MemoryStore())), {})
+  for (const value of [new Order(), new Cart(), observed])
+    await t.throwsAsync(ask('set', { key: 'k', value }), { message: /hidden state.*shareValues/ })
+
+  // Decimal libraries give each instance its constructor.
+  const decimal = Object.assign(new Line(), { constructor: Line })
+  await ask('set', { key: 'k', value: decimal })
+  t.deepEqual(await ask('get', 'k'), decimal)
+})

@@ -1,4 +1,4 @@
-import { classTraitsOf } from '@troupe/core/internal'
+import { hasPrivateMembers } from '@troupe/core/internal'
 
 /** The depth limit of the codec. A deeper or circular value cannot be encoded. */
 const MAX_DEPTH = 64
@@ -12,7 +12,7 @@ export class Copier {
   bytes = 0
   readonly #copiesInstances: boolean
 
-  /** @param copiesInstances whether objects of classes are copied too, unless they have private fields */
+  /** @param copiesInstances whether objects of classes are copied too, unless they have private members */
   constructor(copiesInstances = false) {
     this.#copiesInstances = copiesInstances
   }
@@ -58,7 +58,7 @@ export class Copier {
 }
 
 function hasOnlyPublicFields(value: object): boolean {
-  return Object.prototype.toString.call(value) === '[object Object]' && !classTraitsOf(value).hasPrivateFields
+  return Object.prototype.toString.call(value) === '[object Object]' && !hasPrivateMembers(value)
 }
 
 export function copyOf<T>(value: T): T {
