@@ -386,8 +386,24 @@ test('members that call singleton late and at the same time run one instance (la
   t.is(await cluster.world.during(ref.ask('where')), 'n2')
   call(members[0])
   await cluster.world.time.advance(300)
-  t.deepEqual([await cluster.world.during(ref.ask('where')), most], ['n1', 1])
+  t.deepEqual([await cluster.world.during(ref.ask('where')), most], ['n2', 1])
   await cluster.world.stop()
+})
+
+test('a running singleton stays when an older member calls singleton, and moves there when its host stops', async (t) => {
+  const cluster = new Cluster()
+  const [a, b, c] = await cluster.three()
+  const { world } = cluster
+  const call = ({ system }: Node) =>
+    singleton(system, { name: 'late', service: () => actor('late', () => ({ where: () => system.name })) })
+  t.is(await world.during(call(c).ask('where')), 'n3')
+  const refs = [b, a].map(call)
+  const hosts = () => world.during(Promise.all(refs.map((ref) => ref.ask('where'))))
+  await world.time.advance(1_000)
+  t.deepEqual(await hosts(), ['n3', 'n3'])
+  await world.during(c.system.stop())
+  t.deepEqual(await hosts(), ['n1', 'n1'])
+  await world.stop()
 })
 
 test('a singleton answers again when a reply that its handler awaits was lost', async (t) => {

@@ -123,7 +123,7 @@ export class Election {
   }
 }
 
-/** Decides which member is to host the singleton, as far as this node knows: the oldest participant that is up and has not given up. */
+/** Decides which member is to start the singleton, as far as this node knows: the oldest participant that is up and has not given up. */
 export class Candidates {
   /** Whether this node is about to stop. */
   isLeaving = false
@@ -182,13 +182,9 @@ export class Candidates {
     return !this.#isOver && this.chosen?.uid === this.#node.uid && !this.isSelfDown
   }
 
-  /** Whether this node is to host it, if no older member turns out to have a manager. */
-  get isFirstPresent(): boolean {
-    const { uid, members } = this.#node
-    const first = members.find(
-      (member) => this.#isWilling(member) && (member.uid === uid || this.participants.isPresent(member.uid)),
-    )
-    return first?.uid === uid && !this.isSelfDown
+  /** Whether this node may continue to host it, also if an older member is chosen. */
+  get mayKeep(): boolean {
+    return this.isChosen || (!this.isSelfDown && this.willing.some(({ uid }) => uid === this.#node.uid))
   }
 
   /** Whether another member would host it if this node gave up. */

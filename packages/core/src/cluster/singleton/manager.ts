@@ -44,9 +44,10 @@ export interface SingletonPost {
 }
 
 /**
- * Decides whether the singleton runs on this node. It runs on the oldest participant that is up, once all other participants of the role
+ * Decides whether the singleton runs on this node. It starts on the oldest participant that is up, once all other participants of the role
  * have agreed, and none of them hosts it. Members that are down are not asked. So after a crash of the host the next one
- * starts when the membership has decided that it is down, and not before.
+ * starts when the membership has decided that it is down, and not before. A host keeps the singleton when an older participant
+ * appears. That is safe in all releases, because a host grants no vote.
  */
 export function singletonManager<P>(settings: SingletonSettings<P>, post: SingletonPost): Actor<SingletonManager> {
   const token = managerProtocol(settings.name)
@@ -147,6 +148,9 @@ class Managing {
     if (tenure < election.known) return void from.tell('freed', this.#peers.status)
     if (this.#tracker.isHeld(tenure) || !this.#candidates.isThere(uid)) return
     election.heard(tenure)
+    // Two clusters that have joined may have begun the same tenure. Only a chosen host keeps it then.
+    if (this.#tenure?.number === tenure && this.#tenure.moveUntilMs === null && !this.#candidates.isChosen)
+      this.#beginMove(this.#tenure)
     if (this.#tracker.isNew(tenure) && this.#tenure === null) {
       this.#tracker.found(service, tenure, from as ActorRef<SingletonManager>)
       this.#proceedDeparture()
@@ -269,7 +273,7 @@ class Managing {
     if (tenure !== null) {
       // After two clusters have joined, resources may know a later tenure. Then this node begins a new one.
       const isLatest = this.#peers.election.known <= tenure.number
-      const stays = isLatest && (isChosen || this.#candidates.isFirstPresent)
+      const stays = isLatest && this.#candidates.mayKeep
       if (!stays && tenure.moveUntilMs === null) this.#beginMove(tenure)
       return
     }
@@ -279,6 +283,8 @@ class Managing {
     }
     if (!this.#followsPeers) this.#context.subscribe(managerProtocol(this.#settings.name), 'peers')
     this.#followsPeers = true
+    const { host } = this.#tracker
+    if (host !== null && this.#candidates.isThere(host.nodeUid)) return void this.#campaign.end()
     const agreed = this.#campaign.collect(again)
     if (agreed !== null && this.#nowMs >= this.#takeoverMs) this.#start(agreed)
   }

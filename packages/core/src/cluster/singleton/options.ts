@@ -19,8 +19,8 @@ export interface SingletonOptions<P> {
   /** Only members with this role host it. Others can still send to it. Default: all members host it. */
   readonly role?: string
   /**
-   * Decides what happens when it fails. Default: it restarts after each failure; if it cannot start, the next oldest member
-   * hosts it. If you set a supervision that gives up, the next oldest member hosts it then.
+   * Decides what happens when it fails. Default: it restarts after each failure; if it cannot start, the oldest remaining member
+   * hosts it. If you set a supervision that gives up, the oldest remaining member hosts it then.
    */
   readonly supervise?: Supervision
   /** Maximum of messages that wait on one node while there is no host. Further ones are rejected. Default 1,000,000. */

@@ -36,10 +36,6 @@ export class Participants {
     return this.#standings.get(uid) === 'absent'
   }
 
-  isPresent(uid: string): boolean {
-    return this.#standings.get(uid) === 'present'
-  }
-
   /** The manager of that member is registered, or has sent a message. */
   met(uid: string): void {
     this.#standings.set(uid, 'present')

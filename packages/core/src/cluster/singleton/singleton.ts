@@ -10,8 +10,8 @@ import { checkSingletonOptions, type SingletonOptions } from './options.ts'
 import { SingletonRef, SingletonRoute, singletonProxy } from './proxy.ts'
 
 /**
- * An actor that runs once in the cluster: on the oldest member that has called this function, of a role if you set one. Call it on
- * each node that may host it or sends to it.
+ * An actor that runs once in the cluster. It starts on the oldest member that has called this function, of a role if you set one.
+ * Call it on each node that may host it or sends to it.
  *
  * A host that was paused may be replaced without knowing it. So send the fencing token with each request to a resource:
  * `fenced` of `@troupe/strategies/failover` refuses older ones.
