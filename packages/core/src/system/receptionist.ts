@@ -1,3 +1,4 @@
+import type { Cell } from '../actor/cell/cell.ts'
 import type { Registry, SubscribeOptions } from '../actor/cell/cell-host.ts'
 import { LocalRef } from '../actor/cell/local-ref.ts'
 import type { Protocol } from '../actor/protocol.ts'
@@ -245,6 +246,6 @@ export class Receptionist implements Registry {
 /** Whether an actor of another node is no longer registered. The subscriber `self` learns that only behind the messages in its mailbox. */
 export function hasWithdrawn(self: AnyRef, protocol: string, ref: AnyRef): boolean {
   if (!(self instanceof LocalRef) || ref instanceof LocalRef) return false
-  const { registry } = self.target.host
+  const { registry } = (self.target as Cell).host
   return registry instanceof Receptionist && !registry.hasRemote(protocol, ref as ActorRef<never>)
 }
