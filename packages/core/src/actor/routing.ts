@@ -1,5 +1,6 @@
 // Hooks for the routers of `@troupe/strategies`, which make a router's own queue behave like a mailbox.
 import { type Caller, CallerTell } from './ask/caller.ts'
+import { PendingAsk } from './ask/pending-ask.ts'
 import type { Cell } from './cell/cell.ts'
 import { QUEUE_TIME_SHARE } from './cell/life.ts'
 import { reserveTimeForRequests, turnEnded } from './cell/lifecycle.ts'
@@ -91,6 +92,35 @@ export function tryTell(to: AnyRef, name: string, payload: unknown, caller: Call
   if (caller !== null) return cell.enqueue(new CallerTell(name, caller), payload)
   // A dead letter is final, so its message counts as taken.
   return to.tell(name, payload) || to.reportsRejections
+}
+
+/** The time that a handler sees as left for a {@link TrackedTell}, in ms. */
+const UNLIMITED_MS = 2 ** 31 - 1
+
+/** Passes a tell on as an ask without a timeout, so that a router learns of its end. */
+export class TrackedTell extends PendingAsk {
+  readonly ended: Promise<unknown> = this.answer()
+  readonly #to: LocalRef<never>
+  #isOverdue = false
+
+  /** @param to an actor of this node */
+  constructor(to: AnyRef, name: string, payload: unknown, caller: Caller | null) {
+    super(to as LocalRef<never>, name, UNLIMITED_MS)
+    this.#to = to as LocalRef<never>
+    this.actFor(caller).markForTell()
+    this.#to.deliver(name, payload, this)
+  }
+
+  override remainingMs(): number | null {
+    return this.#isOverdue ? null : super.remainingMs()
+  }
+
+  /** Ends the wait for a deferred reply. Unlike an aborted ask, the tell is still handled wherever it is queued. */
+  endWait(): void {
+    this.#isOverdue = true
+    const { incarnation } = cellOf(this.#to)
+    incarnation?.failReplyTo(this, new Error('the deferred reply to a tell is overdue'))
+  }
 }
 
 /** Reports a tell that a router has accepted and cannot pass on. */

@@ -73,6 +73,7 @@ export {
   deadLetter,
   finishBeforeStop,
   rejectTells,
+  TrackedTell,
   tryTell,
 } from '../actor/routing.ts'
 export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'

@@ -219,6 +219,22 @@ test('a tell that a full singleton reports as a dead letter is not sent again (l
   t.deepEqual(outcomes.toSorted(), numbers(5))
 })
 
+test('a stop does not wait for the deferred reply of an overdue tell', async (t) => {
+  const { runtime, system } = await stage()
+  system.spawn(node(actor(Mail, (ctx) => ({ send: () => ctx.reply() })))).tell('send', 0)
+  await runtime.advance(60_000)
+  await t.notThrowsAsync(within(runtime, system.stop(), 100))
+})
+
+test('an overdue tell is still handled where the service has forwarded it (law 26)', async (t) => {
+  const { runtime, system, mailer, handled } = await stage()
+  const slow = system.spawn(mailer(1_000))
+  const service = actor(Mail, (ctx) => ({ send: () => ctx.forward(slow) }))
+  tellAll(system.spawn(node(service, { tellTimeoutMs: 100 })), numbers(3))
+  await runtime.advance(4_000)
+  t.deepEqual(handled, numbers(3))
+})
+
 test('a draining node rejects tells, so its balancer sends them elsewhere (law 26)', async (t) => {
   const { runtime, system, mailer, front, handled } = await stage()
   const [draining, other] = [system.spawn(node(mailer(100))), system.spawn(node(mailer()))]

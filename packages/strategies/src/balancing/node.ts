@@ -22,6 +22,7 @@ import {
   isStopping,
   queuedFor,
   relayedByRouter,
+  TrackedTell,
   throughQueue,
   waitingFor,
 } from '@troupe/core/hooks/internal'
@@ -59,9 +60,6 @@ export interface NodeOptions {
 /** Small enough that requests in a burst wait for a few turns. Further ones go to another node. */
 const DEFAULTS = { maxInFlight: 64, maxQueued: 256, tellTimeoutMs: 30_000 } as const
 
-/** The service gets a tell as an ask, whose answer frees its place. That ask must not expire before its handler has run. */
-const TELL_DEADLINE_MS = 2 ** 31 - 1
-
 /** The messages of a node besides those of its service. */
 export interface NodeControl {
   $report: () => NodeReport
@@ -83,7 +81,7 @@ export interface NodeReport {
 
 interface Inner extends NodeControl, Reporting {
   $ended: () => void
-  $overdue: (tell: Tell) => void
+  $overdue: (tell: TrackedTell) => void
 }
 
 interface Ask extends QueuedRequest {
@@ -153,7 +151,7 @@ class Node {
   /** The number of tells that have left the queue, since the start. */
   #tellsTaken = 0
   /** The tells that count as in flight, each with the timer of its `tellTimeoutMs`. */
-  readonly #openTells = new Map<Tell, Cancellable>()
+  readonly #openTells = new Map<TrackedTell, Cancellable>()
   #isClosed = false
   /** No waiting ask expires before this time. */
   #nextExpiryMs = Number.POSITIVE_INFINITY
@@ -283,11 +281,12 @@ class Node {
     this.#ctx.stop()
   }
 
-  $overdue(tell: Tell): void {
+  $overdue(tell: TrackedTell): void {
     if (!this.#openTells.has(tell)) return
     // The tell may still be in the service's mailbox.
-    if (queuedFor(this.#service) !== 0) this.#limitTime(tell)
-    else this.#tellEnded(tell)
+    if (queuedFor(this.#service) !== 0) return void this.#limitTime(tell)
+    tell.endWait()
+    this.#tellEnded(tell)
   }
 
   #refuse(name: string, error: NodeFullError | NodeDrainingError): unknown {
@@ -295,12 +294,11 @@ class Node {
     return refuse(this.#ctx, name, error)
   }
 
-  #serveTell(tell: Tell): void {
-    const { name, payload, caller } = tell
+  #serveTell({ name, payload, caller }: Tell): void {
     if (this.#inFlight++ === 0) this.#meter.began(this.#ctx.clock.now())
+    const tell = new TrackedTell(this.#service, name, payload, caller)
     this.#limitTime(tell)
-    const options = askingFor(caller, { timeoutMs: TELL_DEADLINE_MS }, true)
-    this.#service.ask(name, payload, options).then(
+    tell.ended.then(
       () => {
         this.#answered++
         this.#meter.handledTell(this.#ctx.clock.now())
@@ -315,11 +313,11 @@ class Node {
     )
   }
 
-  #limitTime(tell: Tell): void {
+  #limitTime(tell: TrackedTell): void {
     this.#openTells.set(tell, this.#ctx.after(this.#limits.tellTimeoutMs, '$overdue', tell))
   }
 
-  #tellEnded(tell: Tell): void {
+  #tellEnded(tell: TrackedTell): void {
     this.#openTells.get(tell)?.cancel()
     if (!this.#openTells.delete(tell)) return
     this.#inFlight--
