@@ -1,7 +1,8 @@
 import { STOPPING } from '../supervision/states.ts'
 import { isAwaited } from './ask/origin.ts'
 import { Cell } from './cell/cell.ts'
-import { afterQueued, drainAndStop } from './cell/lifecycle.ts'
+import { endingsOf } from './cell/finishing.ts'
+import { afterQueued, drainAndStop, reserveTimeForRequests } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
 import type { AnyRef } from './ref.ts'
 import { threadLoadOf } from './threading.ts'
@@ -30,6 +31,30 @@ export function timeToStopMs(ref: AnyRef): number | null {
  */
 export function isStopping(ref: AnyRef): boolean {
   return ref instanceof LocalRef && (!(ref.target instanceof Cell) || ref.target.state >= STOPPING)
+}
+
+/**
+ * Whether an actor of this node is in a stop that may wait for requests. A failure and a node that counts as down do not wait.
+ *
+ * @internal for the caches of `@troupe/strategies`
+ */
+export function stopsGracefully(ref: AnyRef): boolean {
+  if (!(ref instanceof LocalRef) || !(ref.target instanceof Cell) || ref.target.ending === null) return false
+  if (ref.target.host.stopPhases.isUrgent) return false
+  return endingsOf(ref.target).every(({ state, ending }) => state === STOPPING && ending!.reason === 'stopped')
+}
+
+const REQUESTS_CHECK_MS = 10
+
+/**
+ * Waits in a cleanup while `isOpen` is true, until the stop timeout at most. The runtime waits for no request of a built-in actor.
+ *
+ * @internal for the caches of `@troupe/strategies`
+ */
+export async function finishRequests(self: AnyRef, isOpen: () => boolean): Promise<void> {
+  const cell = (self as LocalRef<never>).target as Cell
+  while (stopsGracefully(self) && isOpen() && reserveTimeForRequests(cell) > 0)
+    await new Promise<void>((resolve) => void cell.host.timers.after(REQUESTS_CHECK_MS, resolve))
 }
 
 const RETIRE_CHECK_MS = 50

@@ -76,7 +76,7 @@ export {
   TrackedTell,
   tryTell,
 } from '../actor/routing.ts'
-export { isStopping, mayBeDowned, retire, timeToStopMs } from '../actor/stopping.ts'
+export { finishRequests, isStopping, mayBeDowned, retire, stopsGracefully, timeToStopMs } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
 export { Fifo } from '../mailbox/fifo.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'

@@ -58,6 +58,8 @@ interface CacheMessages extends Cache<unknown>, OwnerMessages, LoadTimer {}
 
 function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<CacheMessages> {
   const owner = new OwnerService(ctx, local)
+  // Cleanups run in reverse order, and no get may be answered after the owner has left its peers.
+  local.finder.finishGetsAtStop()
   if (local.version !== undefined) localVersions.set(ctx.self, local.version)
   const invalidate = (invalidation: Invalidation): void | Deferred<void> => {
     const done = local.invalidate(invalidation)

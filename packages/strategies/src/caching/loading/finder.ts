@@ -1,4 +1,5 @@
 import type { Context } from '@troupe/core'
+import { finishRequests, stopsGracefully } from '@troupe/core/hooks/internal'
 import { warnLimited } from '@troupe/core/internal'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, Loader } from '../cache-options.ts'
@@ -22,6 +23,9 @@ interface LoadResult {
 
 /** Finds values in the store, if the read strategies accept them, and otherwise loads and stores them. */
 export class Finder {
+  readonly #end = new AbortController()
+  /** Aborted when the actor ends, and no get is to be answered any more. */
+  readonly signal: AbortSignal = this.#end.signal
   readonly #ctx: Context<LoadTimer>
   readonly #entries: CacheEntries
   readonly #options: CacheOptions<unknown>
@@ -38,6 +42,7 @@ export class Finder {
   /** Keys that are loaded together, after the present message has been handled. */
   #wanted: Flight[] = []
   #overlaps: Overlaps | null = null
+  #finishesGets = false
 
   constructor(
     ctx: Context<LoadTimer>,
@@ -56,6 +61,24 @@ export class Finder {
     const patienceMs = Math.min(...this.#reads.map(({ patienceMs = Number.POSITIVE_INFINITY }) => patienceMs))
     this.#loads = new Loads(ctx, this, options, patienceMs)
     if (entries.shared !== null) this.keepReadsMonotonic()
+    if (ctx.signal.aborted) this.#end.abort()
+    ctx.signal.addEventListener('abort', () => {
+      if (!this.#finishesGets || !stopsGracefully(ctx.self) || !this.#hasOpenGets()) this.#end.abort()
+    })
+  }
+
+  /** Lets a graceful stop answer the gets that wait. It waits for them in a cleanup, and so after the last saves. */
+  finishGetsAtStop(): void {
+    this.#finishesGets = true
+    this.#ctx.onStop(() => {
+      if (this.signal.aborted) return undefined
+      return finishRequests(this.#ctx.self, () => this.#hasOpenGets()).then(() => this.#end.abort())
+    })
+  }
+
+  #hasOpenGets(): boolean {
+    const nowMs = this.#ctx.clock.now()
+    return [...this.#lookups.values(), ...this.#loads.unfinished].some((flight) => flight.isAwaited(nowMs))
   }
 
   /** From now on no get returns an older value than an earlier get has. That costs a third load if two loads of a key overlap. */
@@ -136,7 +159,7 @@ export class Finder {
     const lookups = keys.map((key) => new Flight(key, startedAtMs, false))
     for (const lookup of lookups) this.#lookups.set(lookup.key, lookup)
     void found.then((all) => {
-      if (this.#ctx.signal.aborted) return
+      if (this.signal.aborted) return
       lookups.forEach((lookup, i) => {
         const isCurrent = this.#lookups.get(lookup.key) === lookup
         if (isCurrent) this.#lookups.delete(lookup.key)
@@ -240,7 +263,7 @@ export class Finder {
   }
 
   #takeTickets(flights: readonly Flight[]): Promise<void> | undefined {
-    const { signal } = this.#ctx
+    const { signal } = this
     const isRunning = (flight: Flight): boolean => !signal.aborted && this.#loads.pending(flight.key) === flight
     return this.#entries.shared?.beforeLoad(flights, isRunning).then((tickets) => {
       flights.forEach((flight, i) => {
@@ -301,7 +324,7 @@ export class Finder {
     const checkedAtMs = this.#entries.stamp()
     const found = this.#entries.get(flight.key)
     const stored = found instanceof Promise ? await found : found
-    if (this.#ctx.signal.aborted) return
+    if (this.signal.aborted) return
     const isWritten = !this.#overlaps!.hasSecondEntry(flight.key)
     if (isWritten && this.#adopt(flight, stored, checkedAtMs)) return void this.#count('discarded', flight.key, 1)
     void this.#finish(result, cached, loader)
@@ -320,7 +343,7 @@ export class Finder {
     for (const [i, result] of results.entries()) {
       const { flight } = result
       let storing: Promise<void> | undefined
-      if (!this.#ctx.signal.aborted && !flight.isOver && !this.#adopt(flight, stored[i], checkedAtMs)) {
+      if (!this.signal.aborted && !flight.isOver && !this.#adopt(flight, stored[i], checkedAtMs)) {
         // An invalidated value is not stored, so it needs no lock.
         const mustWait = locks[i] === 'busy' && checked[i] !== null
         if (!mustWait) storing = Promise.resolve(this.#finish(result, checked[i]!, loader))
@@ -333,11 +356,11 @@ export class Finder {
       }
       if (locks[i] === 'held') void shared.locks.release(versions[i]!, storing)
     }
-    if (this.#ctx.signal.aborted) return
+    if (this.signal.aborted) return
     this.launch(loader)
     if (blocked.length === 0) return
     await shared.locks.pause(polls)
-    if (!this.#ctx.signal.aborted) await this.#finishShared(shared, blocked, loader, polls + 1)
+    if (!this.signal.aborted) await this.#finishShared(shared, blocked, loader, polls + 1)
   }
 
   /** Answers with a value that was stored during the load, because readers may have seen it. @returns false if there is none */

@@ -75,6 +75,11 @@ export class Flight {
     return this.#waiting[0]?.get.dueAtMs
   }
 
+  /** Whether the caller of a get still waits. A tell or a poll does not count. */
+  isAwaited(nowMs: number): boolean {
+    return this.#waiting.some(({ get }) => get.dueAtMs !== undefined && get.dueAtMs > nowMs)
+  }
+
   get isOver(): boolean {
     return this.#outcome !== null
   }

@@ -3,7 +3,7 @@ import { manualRuntime } from '@troupe/core/testing'
 import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { within } from '../../testing/within.ts'
-import { cache, distributedCache, Grace, Loaded, MemoryStore, StaleWhileRevalidate } from '../index.ts'
+import { cache, distributedCache, Grace, Loaded, MemoryStore, StaleWhileRevalidate, WriteBehind } from '../index.ts'
 import { ServerStore } from '../stores/server-store.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -74,7 +74,7 @@ async function stage(tookMs, options = {}, kind = KINDS.local, systemOptions = {
     await runtime.advance(6_000)
     return Promise.all(answers)
   }
-  return { runtime, ref, source, get, poll, read }
+  return { runtime, system, ref, source, get, poll, read }
 }
 
 const keysOf = (length) => Array.from({ length }, (_, i) => `key ${i}`)
@@ -481,4 +481,26 @@ test('a reader without owners limits its own loads, and does not repeat a runnin
 test('maxLoadsInFlight must be a positive integer', (t) => {
   for (const maxLoadsInFlight of [0, 1.5, '2'])
     t.throws(() => cache(new MemoryStore(), { maxLoadsInFlight }), { code: 'INVALID_OPTION' })
+})
+
+for (const kind of ['local', 'batching', 'shared'])
+  test(`${kind}: a graceful stop answers a get whose load is running`, async (t) => {
+    const { runtime, system, get } = await stage(() => 500, {}, KINDS[kind])
+    const answer = get('k')
+    await runtime.advance(150)
+    await within(runtime, system.stop(), 400)
+    t.is(await answer, 1)
+  })
+
+test('a hung load delays no save of a stop, and ends with the stop timeout (C4)', async (t) => {
+  const saved = []
+  const options = { save: (key) => void saved.push(key), writes: new WriteBehind({ delayMs: 60_000 }) }
+  const { runtime, system, ref, get } = await stage(() => NEVER, options, KINDS.local, { stopTimeoutMs: 1_000 })
+  const answer = get('k')
+  await within(runtime, ref.ask('set', { key: 'written', value: 1 }))
+  const stopped = system.stop()
+  await runtime.advance(10)
+  t.deepEqual(saved, ['written'])
+  await within(runtime, stopped, 1_100)
+  t.is(await answer, 'failed')
 })

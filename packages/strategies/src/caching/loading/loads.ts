@@ -48,7 +48,7 @@ const POOL_ADVICE = 'if loads queue in a connection pool, set maxLoadsInFlight t
 
 /**
  * The pending value of each key, and the calls that load it. A call is aborted when it takes too long, when all its gets have timed
- * out, and when the actor stops. Its flights stay until the loader returns, so a late result can be stored. A later get queues another
+ * out, and when the actor ends. Its flights stay until the loader returns, so a late result can be stored. A later get queues another
  * call, which reaches the source only if the first one fails or hangs.
  */
 export class Loads {
@@ -72,7 +72,7 @@ export class Loads {
     this.#queue = new LoadQueue(ctx, limits)
     this.#patienceMs = patienceMs
     this.#askTimeoutMs = askTimeoutOf(ctx) ?? 5_000
-    ctx.signal.addEventListener('abort', () => {
+    finder.signal.addEventListener('abort', () => {
       for (const { abort } of this.#calls) abort.abort()
     })
   }
@@ -107,6 +107,11 @@ export class Loads {
   /** The pending values that may still be stored. */
   get flights(): Iterable<Flight> {
     return this.#flights.values()
+  }
+
+  /** The pending values, including invalidated ones that are still loaded. */
+  get unfinished(): readonly Flight[] {
+    return [...this.flights, ...[...this.#calls].flatMap(({ flights }) => flights)]
   }
 
   /** Removes a pending value from the list. @returns whether it was still there, and not invalidated */
@@ -214,12 +219,12 @@ export class Loads {
     try {
       // The await also leaves the present message, whose deadline must not end the asks of the loader.
       await this.#finder.beforeLoad(call.flights)
-      const isWanted = call.flights.length > 0 && !call.over && !call.abandoned && !this.#ctx.signal.aborted
+      const isWanted = call.flights.length > 0 && !call.over && !call.abandoned && !this.#finder.signal.aborted
       if (isWanted) values = await callLoader(call)
     } catch (thrown) {
       error = thrown
     }
-    if (this.#ctx.signal.aborted || (call.over && call.loader.request !== undefined)) return
+    if (this.#finder.signal.aborted || (call.over && call.loader.request !== undefined)) return
     this.#hung.delete(call)
     this.#end(call)
     for (const flight of call.flights) flight.loaders--
