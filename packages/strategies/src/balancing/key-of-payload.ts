@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
+import { checkOptions, type OptionCheck } from '@troupe/core/internal'
 
 /** Returns the key of a message, or undefined if it has none. A number or a bigint counts as its digits. */
 export type KeyFinder = (name: string, payload: unknown) => string | number | bigint | undefined
@@ -16,10 +17,20 @@ export function keyOfPayload(_name: string, payload: unknown): string | undefine
  * @throws {InvalidOptionError} for an invalid key, such as an object: all of them would have the same hash
  */
 export function keyBy(find: KeyFinder, name: string, payload: unknown): string | undefined {
-  const key: unknown = find(name, payload)
+  const key = payload === undefined ? keyWithoutPayload(find, name) : find(name, payload)
   if (isKey(key)) return `${key}`
   if (key === undefined || key === null) return undefined
   throw new InvalidOptionError('balancing', 'key', 'a function that returns a string, a number or undefined', key)
+}
+
+/** Such a message may have a key by its name. It has none if `find` tries to read its payload. */
+function keyWithoutPayload(find: KeyFinder, name: string): unknown {
+  try {
+    return find(name, undefined)
+  } catch (error) {
+    if (error instanceof TypeError) return undefined
+    throw error
+  }
 }
 
 /**
@@ -33,8 +44,21 @@ export function requiringKeys(
   return (name, payload) => {
     const key = keyBy(find, name, payload)
     if (key !== undefined || payload === undefined) return key
-    throw new InvalidOptionError('balancing', `key of ${name}`, `a string or a number; ${advice}`, key)
+    const got = find === keyOfPayload ? ((payload as { readonly key?: unknown } | null)?.key ?? payload) : key
+    throw new InvalidOptionError('balancing', `key of ${name}`, `a string or a number; ${advice}`, got)
   }
+}
+
+/** Checks the options of a strategy by key, which gets its keys from the router. @throws {InvalidOptionError | UnknownOptionError} */
+export function checkKeyedOptions(
+  strategy: string,
+  options: object | undefined,
+  checks: Readonly<Record<string, OptionCheck>> = {},
+): void {
+  const { key } = Object(options)
+  const expected = 'passed to the balancer, pool or group instead, as in `balancer({ strategy, key })`'
+  if (key !== undefined) throw new InvalidOptionError(strategy, 'key', expected, key)
+  checkOptions(strategy, options, checks)
 }
 
 function isKey(value: unknown): value is string | number | bigint {

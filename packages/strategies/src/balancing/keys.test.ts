@@ -219,3 +219,28 @@ test('routing by key refuses a payload without a key, but not a message without 
   t.deepEqual(await refusedBy(system.spawn(balancer({ targets, strategy: new RoundRobin() }))), [])
   t.deepEqual(await refusedBy(system.spawn(balancer({ targets, strategy, key: (name) => name }))), [])
 })
+
+test('a strategy by key refuses the option key, and names that of the router', (t) => {
+  const { JumpHash, RingHash, Maglev, BoundedRingHash } = balancing
+  for (const Strategy of [HashBalancing, JumpHash, RingHash, Maglev, BoundedRingHash])
+    t.throws(() => new Strategy({ key: () => 'k' }), { code: 'INVALID_OPTION', message: /balancer, pool or group/ })
+  t.throws(() => new HashBalancing({ points: 1 }), { code: 'UNKNOWN_OPTION' })
+})
+
+test('a message without a payload needs no key, although the function key reads the payload', async (t) => {
+  const { runtime, system } = await stage()
+  const targets = [system.spawn(actor('echo', () => ({ unhandled: () => 1 })))]
+  const options = { strategy: new HashBalancing(), key: (_name, payload) => payload.id }
+  for (const front of [balancer({ targets, ...options }), group(targets, options)])
+    t.is(await within(runtime, system.spawn(front).ask('count')), 1)
+})
+
+test('the error for a wrong key names its class', async (t) => {
+  const { runtime, system, host } = await stage()
+  const front = system.spawn(balancer({ targets: [host('a')], strategy: new HashBalancing() }))
+  for (const key of [Temporal.PlainDate.from('2027-03-01'), Buffer.from('tea')])
+    for (const payload of [key, { key }])
+      await t.throwsAsync(within(runtime, front.ask('visit', payload)), {
+        message: /got an object \((PlainDate|Buffer)\)/,
+      })
+})

@@ -2,6 +2,7 @@ import { type Context, type Forwarded, InvalidOptionError, type Protocol, protoc
 import { refuse } from '../relay.ts'
 import type { ValueOptions } from './cached.ts'
 import type { CacheId } from './ids.ts'
+import { wrongTagIn } from './ids.ts'
 
 /** The messages of a cache. */
 export interface Cache<V> {
@@ -94,16 +95,17 @@ export function noCounts(): CacheCounts {
 }
 
 const PAYLOADS = {
-  get: 'a key, which is a string',
-  getMany: 'an array of keys, which are strings',
-  set: '{ key, value }, with a string as the key',
-  delete: 'a key, which is a string',
+  get: 'a key, which is a string; convert it with String(key)',
+  getMany: 'an array of keys, which are strings; convert them with String(key)',
+  set: '{ key, value }, with a string as the key; convert it with String(key)',
+  delete: 'a key, which is a string; convert it with String(key)',
   invalidate: 'an array of tags, which are strings or numbers',
 }
 
 /** Rejects a malformed message. An exception would count as a failure of the cache. */
 export function refuseMalformed(ctx: Context<unknown>, name: keyof typeof PAYLOADS, payload: unknown): Forwarded {
-  return refuse(ctx, name, new InvalidOptionError('cache', name, PAYLOADS[name], payload))
+  const got = name === 'invalidate' ? wrongTagIn(payload) : payload
+  return refuse(ctx, name, new InvalidOptionError('cache', name, PAYLOADS[name], got))
 }
 
 export function areKeys(value: unknown): boolean {

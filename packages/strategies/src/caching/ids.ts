@@ -9,6 +9,11 @@ export function areIds(value: unknown): value is readonly CacheId[] {
   return Array.isArray(value) && value.every(isId)
 }
 
+/** The value that an error names: the first wrong tag, or all of `tags` if that is no array. */
+export function wrongTagIn(tags: unknown): unknown {
+  return Array.isArray(tags) ? tags.find((tag) => !isId(tag)) : tags
+}
+
 function isId(value: unknown): boolean {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint'
 }
@@ -16,7 +21,8 @@ function isId(value: unknown): boolean {
 /** @returns null without any tag @throws {InvalidOptionError} */
 export function tagsOf(tags: unknown): readonly string[] | null {
   if (tags === undefined || tags === null) return null
-  if (!areIds(tags)) throw new InvalidOptionError('cache value', 'tags', 'an array of strings or numbers', tags)
+  if (!areIds(tags))
+    throw new InvalidOptionError('cache value', 'tags', 'an array of strings or numbers', wrongTagIn(tags))
   return tags.length === 0 ? null : tags.map(String)
 }
 

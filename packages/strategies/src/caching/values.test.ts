@@ -173,3 +173,11 @@ test('an instance whose copy would throw or reach the original is refused (C9)',
   await ask('set', { key: 'k', value: decimal })
   t.deepEqual(await ask('get', 'k'), decimal)
 })
+
+test('the error for a wrong key advises String, and that for tags names the wrong one (C11)', async (t) => {
+  const { ask } = await stage(setups.memory, {})
+  await t.throwsAsync(ask('get', 7), { message: /String\(key\)/ })
+  const tags = ['a', DAY]
+  await t.throwsAsync(ask('invalidate', tags), { message: /PlainDate/ })
+  await t.throwsAsync(ask('set', { key: 'k', value: 1, tags }), { message: /PlainDate/ })
+})

@@ -1,4 +1,5 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal'
+import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Target } from '../strategy.ts'
 import { LeastConnections } from './least-connections.ts'
 import { RingHash, type RingHashOptions } from './ring-hash.ts'
@@ -30,7 +31,7 @@ export class BoundedRingHash implements BalancingStrategy {
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: BoundedRingHashOptions = {}) {
-    checkOptions('BoundedRingHash', options, { points: is.integer(1, 10_000), maxShare: is.number(1) })
+    checkKeyedOptions('BoundedRingHash', options, { points: is.integer(1, 10_000), maxShare: is.number(1) })
     this.#options = options
     const { maxShare = 1.25, ...ring } = options
     this.#ring = new RingHash(ring)

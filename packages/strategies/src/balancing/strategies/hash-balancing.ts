@@ -1,5 +1,7 @@
 import { hash32 } from '@troupe/core'
+import { checkKeyedOptions } from '../key-of-payload.ts'
 import { type BalancingStrategy, type Feedback, placeOf, type Target } from '../strategy.ts'
+import type { NoOptions } from './chance.ts'
 import { RoundRobin } from './round-robin.ts'
 
 /**
@@ -20,6 +22,11 @@ export class HashBalancing implements BalancingStrategy {
   /** One hash function for each target. */
   #seeds: readonly number[] = []
   #areEqual = true
+
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options?: NoOptions) {
+    checkKeyedOptions('HashBalancing', options)
+  }
 
   forZone(): HashBalancing {
     return new HashBalancing()

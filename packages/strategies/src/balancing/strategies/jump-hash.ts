@@ -1,5 +1,7 @@
 import { hash32 } from '@troupe/core'
+import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
+import type { NoOptions } from './chance.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'
 
@@ -18,6 +20,11 @@ export class JumpHash implements BalancingStrategy {
   readonly learnsFrom: Feedback = 'nothing'
   readonly #keyless = new RoundRobin()
   readonly #seats = new Seats((members) => members.length)
+
+  /** @throws {InvalidOptionError | UnknownOptionError} */
+  constructor(options?: NoOptions) {
+    checkKeyedOptions('JumpHash', options)
+  }
 
   members(targets: readonly Target[]): void {
     this.#seats.members(targets)

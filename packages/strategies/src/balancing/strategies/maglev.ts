@@ -1,5 +1,6 @@
 import { hash32 } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal'
+import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { elsewhere, Seats } from './seats.ts'
@@ -28,7 +29,7 @@ export class Maglev implements BalancingStrategy {
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: MaglevOptions = {}) {
-    checkOptions('Maglev', options, { tableSize: isPrime })
+    checkKeyedOptions('Maglev', options, { tableSize: isPrime })
     this.#options = options
     const { tableSize = 65_537 } = options
     this.#seats = new Seats((members) => tableOf(members, tableSize))

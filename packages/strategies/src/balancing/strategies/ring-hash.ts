@@ -1,5 +1,6 @@
 import { hash32 } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal'
+import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'
 import { Seats } from './seats.ts'
@@ -34,7 +35,7 @@ export class RingHash implements BalancingStrategy {
 
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: RingHashOptions = {}) {
-    checkOptions('RingHash', options, { points: is.integer(1, 10_000) })
+    checkKeyedOptions('RingHash', options, { points: is.integer(1, 10_000) })
     this.#options = options
     const { points = 160 } = options
     this.#seats = new Seats((members) => ringOf(members, points))
