@@ -161,7 +161,7 @@ export function outbox(): Outbox {
   return out
 }
 
-/** With more asks without an answer, the oldest one is forgotten if it has timed out. */
+/** With more asks without an answer, those that have timed out are forgotten. */
 const MAX_ASKS = 65_536
 
 /** Encodes the messages of users for one server, and remembers the asks among them. */
@@ -195,9 +195,11 @@ export function mailOf(page: Page, abort: (id: number) => void): Mail {
           const told = [kind, to, number ?? message, part]
           if (origin === null) return told
           // An ask that has timed out is kept, as its answer may still come and is reported then.
-          if (asks.size > MAX_ASKS) {
-            const [id, [oldest]] = asks.entries().next().value!
-            if (!oldest.remainingMs()) asks.delete(id)
+          // Two are checked for each new one, so that the map shrinks although some still wait.
+          for (let left = 2; left > 0 && asks.size > MAX_ASKS; left--) {
+            const [id, first] = asks.entries().next().value!
+            asks.delete(id)
+            if (first[0].remainingMs()) asks.set(id, first)
           }
           const id = ++lastId
           asks.set(id, [origin, ref])

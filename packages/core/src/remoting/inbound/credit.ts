@@ -3,7 +3,7 @@ import type { CellHost, LocalTarget } from '../../actor/cell/cell-host.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../outbound/lanes.ts'
-import { CLIENT_BUDGET_BYTES, NODE_BUDGET_BYTES, OVERHEAD_BYTES } from '../wire/budget.ts'
+import { CLIENT_BUDGET_BYTES, FINISH_FACTOR, NODE_BUDGET_BYTES, OVERHEAD_BYTES } from '../wire/budget.ts'
 import { chosenKey, type Envelope, EVERYBODY, Kind } from '../wire/envelopes.ts'
 import { type Inflow, RoomReports } from './room.ts'
 
@@ -30,6 +30,9 @@ const OBJECT_BYTES = 64
 
 /** Approximate memory of a message without its payload, in bytes. */
 const MESSAGE_BYTES = 200
+
+/** How long a client with the default `stopTimeoutMs` may take to send its last messages and to say goodbye. */
+const CLIENT_FINISH_MS: number = (FINISH_FACTOR + 1) * 5_000
 
 /** Flow control of the messages from one peer to one actor. */
 export class Account implements Inflow {
@@ -94,8 +97,8 @@ export class CreditLedger {
   #unmarkedAccounts = 0
   /** The bytes that have arrived since all accounts were marked. */
   #sinceMarkAllBytes = 0
-  /** The peer is about to stop, and may exceed its windows. */
-  isFinishing = false
+  /** Until then the peer may exceed its windows, in ms of the clock. Null unless it has announced its stop. */
+  #finishesAtMs: number | null = null
   /** Counts the messages of all clients. Null if the peer is a node. */
   #clients: ClientLoad | null = null
   /** This run of the peer is down. */
@@ -120,6 +123,16 @@ export class CreditLedger {
     this.#clients = clients
   }
 
+  /** The peer is about to stop, and may exceed its windows. A client may do so only once, and for a limited time. */
+  finishing(): void {
+    const limitMs = this.#clients === null ? Number.POSITIVE_INFINITY : CLIENT_FINISH_MS
+    this.#finishesAtMs ??= this.#host.timers.nowMs() + limitMs
+  }
+
+  get #isFinishing(): boolean {
+    return this.#finishesAtMs !== null && this.#host.timers.nowMs() < this.#finishesAtMs
+  }
+
   /** Whether the peer may be waiting for credit. Otherwise it goes with the next frame. */
   get isUrgent(): boolean {
     if (this.#isStandingUrgent || this.#reports?.isDue) return true
@@ -133,7 +146,7 @@ export class CreditLedger {
   isFullFor(to: number): boolean {
     const maxBytes = this.#budgetBytes + DECODING_BYTES
     if (this.#owed * OVERHEAD_BYTES > maxBytes || this.#owedBytes + this.#extra > maxBytes) return true
-    return this.#clients?.isFull(to, this.#owedBytes, this.isFinishing) === true
+    return this.#clients?.isFull(to, this.#owedBytes, this.#isFinishing) === true
   }
 
   get #budgetBytes(): number {
@@ -150,7 +163,7 @@ export class CreditLedger {
     if (account === null || account.to !== to) {
       account = this.#accounts.get(chosenKey(to)) ?? null
       if (account === null) {
-        if (this.#accounts.size >= (this.isFinishing ? this.#budgetBytes / OVERHEAD_BYTES : MAX_LANES)) {
+        if (this.#accounts.size >= (this.#isFinishing ? this.#budgetBytes / OVERHEAD_BYTES : MAX_LANES)) {
           throw new MalformedFrameError(
             `the peer sent messages to more than ${MAX_LANES.toLocaleString('en')} actors without flow-control credit`,
           )
@@ -160,7 +173,7 @@ export class CreditLedger {
       }
       this.#last = account
     }
-    if ((account.owed >= WINDOW_MESSAGES || account.owedBytes >= WINDOW_BYTES) && !this.isFinishing) {
+    if ((account.owed >= WINDOW_MESSAGES || account.owedBytes >= WINDOW_BYTES) && !this.#isFinishing) {
       throw new MalformedFrameError(`the peer sent a message to actor ${to} without flow-control credit`)
     }
     account.owed++

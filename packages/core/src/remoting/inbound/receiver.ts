@@ -110,9 +110,7 @@ export class Receiver {
       case Kind.terminated:
         return void this.#once(envelope[3], () => this.#inOrder(() => watches.terminated(envelope[1], envelope[2])))
       case Kind.finishing:
-        return void this.#once(envelope[1], () => {
-          this.#credit.isFinishing = true
-        })
+        return void this.#once(envelope[1], () => this.#credit.finishing())
       case Kind.ping:
         return void link.asked()
       case Kind.pong:

@@ -12,7 +12,7 @@ import { manualRuntime } from '../../runtime/manual.ts'
 import { TimerQueue } from '../../runtime/timer-queue.ts'
 import { LocalSystem } from '../../system/local-system.ts'
 import { checkSystemOptions } from '../../system-options.ts'
-import { CreditLedger } from '../inbound/credit.ts'
+import { ClientLoad, CreditLedger } from '../inbound/credit.ts'
 import { Traffic } from '../peers/peer.ts'
 import { NODE_BUDGET_BYTES } from '../wire/budget.ts'
 import { LARGE_PORTIONS } from '../wire/dialect.ts'
@@ -372,6 +372,20 @@ test('messages to more than 65,536 actors without credit are malformed', (t) => 
   for (let to = 1; to <= MAX_WAITING; to++) ledger.received(to, 1)
 
   t.throws(() => ledger.received(MAX_WAITING + 1, 1), { code: 'MALFORMED_FRAME', message: /65,536 actors/ })
+})
+
+test('a client that announces its stop may exceed its window for 30 s, however often it does so', (t) => {
+  let nowMs = 0
+  const ledger = new CreditLedger({ dispatcher: {}, timers: { nowMs: () => nowMs } } as never, () => {})
+  ledger.countWith(new ClientLoad(2 ** 30))
+  ledger.received(1, 2 ** 25)
+  ledger.finishing()
+  nowMs = 29_000
+  t.notThrows(() => ledger.received(1, 1))
+
+  nowMs = 30_000
+  ledger.finishing()
+  t.throws(() => ledger.received(1, 1), { code: 'MALFORMED_FRAME' })
 })
 
 test('credit for messages to thousands of actors is sent within a second', (t) => {
