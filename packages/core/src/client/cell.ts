@@ -32,6 +32,8 @@ export interface Life {
   piped?: true
   /** The number of running tasks. */
   tasks: number
+  /** The number of piped promises that have not settled. */
+  pipes: number
   /** The asks whose replies are deferred. */
   readonly owed: Set<Origin>
   readonly late: LateAnswers<QueuedMessage>
@@ -56,6 +58,8 @@ export interface Ending {
   nextCheck?: Cancellable | undefined
   /** The end of the time for the requests of this actor and its descendants, once one of them has had to wait. */
   requestsDueMs?: number
+  /** See `timeBeforeCleanUpsMs`. */
+  cleanUpsDueMs?: number
   /** When the time limit is over, on the clock. */
   dueMs: number
   /** Set once the time limit has begun. */
@@ -131,7 +135,8 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
   const uid = page.nextUid()
   const path = parent ? `${parent.ref.path}/${options.name ?? `$${uid}`}` : '/user'
   const { mailbox } = options
-  if (parent && parent.state >= RESTARTING) throw new SystemStoppedError(parent.ref.path, 'spawn')
+  if (parent && parent.state >= RESTARTING && !parent.ending?.isFinishing)
+    throw new SystemStoppedError(parent.ref.path, 'spawn')
   if (options.name && parent?.children.some(({ ref }) => ref.path === path)) throw new NameTakenError(path)
   const cell: Cell = {
     page,

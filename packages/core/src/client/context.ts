@@ -24,7 +24,7 @@ import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import { STOPPING } from '../supervision/states.ts'
 import type { Cell, Life } from './cell.ts'
-import { survivesErrors } from './finishing.ts'
+import { owesReplies, survivesErrors } from './finishing.ts'
 import { attempt, cleanUp, fail, goOnEnding, notify, putOwn, stop } from './life.ts'
 import { unstash } from './messages.ts'
 import { type QueuedMessage, queuedMessage } from './queue.ts'
@@ -42,7 +42,15 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const { clock, random } = page.runtime
   const log = page.log(path)
   const late = new LateAnswers<QueuedMessage>(ref, (error) => log.error(error.message))
-  const life: Life = { cleanUps: [], ends: new Map(), abort: new AbortController(), tasks: 0, owed: new Set(), late }
+  const life: Life = {
+    cleanUps: [],
+    ends: new Map(),
+    abort: new AbortController(),
+    tasks: 0,
+    pipes: 0,
+    owed: new Set(),
+    late,
+  }
   cell.life = life
   const isLive = (): boolean => cell.life === life
   const check = (action: string): void => {
@@ -112,9 +120,14 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   /** Whether a handler is pending, and the running code is not the start of one. */
   const isAfterAwait = (): boolean => page.running !== cell && cell.pending.size > 0
 
+  /** Whether the handler that the queue waits for is the only known work. */
+  const isOnlyWork = (): boolean =>
+    cell.busy !== null && cell.pending.size + life.tasks + life.pipes === 1 && !owesReplies(life)
+
   /** Applies a call to the current message, or after an await to that of the handler that returns `result`. */
-  const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void): R => {
-    if (isAfterAwait()) return late.add(name, result, cell.turns, cell.pending.size, apply)
+  const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void, isImmediate = false): R => {
+    if (isAfterAwait() && !isImmediate)
+      return late.add(name, result, cell.turns, cell.pending.size + life.tasks + life.pipes, apply)
     apply(cell.at ?? NO_MESSAGE)
     return result
   }
@@ -239,14 +252,16 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     ask: (target: Ref<AnyProtocol>, message: string, payload?: unknown, options?: AskOptions) => {
       // Balancers have `ask` too, and are not refs of this system.
       if (typeof target?.ask !== 'function') throw new InvalidOptionError('ctx.ask', 'ref', 'a ref', target)
-      // After an await any pending handler may be the caller, and the deadline of one request must not end another.
-      if (cell.busy && cell.pending.size > 1) return target.ask(message, payload, options)
       const { running } = page
+      const { at } = cell
+      // After an await any pending work may be the caller, and the deadline of one request must not end another.
+      if (isAfterAwait() && !isOnlyWork()) cell.at = null
       page.running = cell
       try {
         return target.ask(message, payload, options)
       } finally {
         page.running = running
+        cell.at = at
       }
     },
     become: (handlers: object) => {
@@ -261,13 +276,18 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       if (cell.stash.length >= capacity) cell.stash = cell.stash.filter(({ origin }) => origin?.remainingMs() !== 0)
       if (cell.stash.length >= capacity) throw new StashFullError(path, capacity)
       const before = unstashes
-      return answer('stash', new Forwarded(), (queued) => {
-        cell.stash.push({ ...queued, origin: takeHandled(queued) })
-        cell.hasForwarded = true
-        if (cell.at === queued) cell.at = null
-        // An unstash between the call and the end of its handler includes this message.
-        if (unstashes !== before) unstash(cell)
-      })
+      return answer(
+        'stash',
+        new Forwarded(),
+        (queued) => {
+          cell.stash.push({ ...queued, origin: takeHandled(queued) })
+          cell.hasForwarded = true
+          if (cell.at === queued) cell.at = null
+          // An unstash between the call and the end of its handler includes this message.
+          if (unstashes !== before) unstash(cell)
+        },
+        isOnlyWork(),
+      )
     },
     unstash: () => {
       unstashes++
@@ -284,6 +304,9 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     pipe: (work: Promise<unknown>, message: string, onError?: string) => {
       const request = currentRequest()
       life.piped = true
+      const settled = (): number => life.pipes--
+      life.pipes++
+      void work.then(settled, settled)
       void work.then(
         (value) => piped(message, value, request),
         (reason) =>
@@ -298,11 +321,16 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       answer('replyError', new Forwarded(), (queued) => refuseTo(takeOrigin(queued), error)),
     forward: (target: AnyRef, message?: string, payload?: unknown) => {
       const receiver = asRef(target)
-      return answer('forward', new Forwarded(), (queued) => {
-        const sent = message === undefined ? queued : { message, payload }
-        if (sent === NO_MESSAGE) throw new NoMessageError(path, 'forward')
-        receiver.deliver(sent.message, sent.payload, takeHandled(queued))
-      })
+      return answer(
+        'forward',
+        new Forwarded(),
+        (queued) => {
+          const sent = message === undefined ? queued : { message, payload }
+          if (sent === NO_MESSAGE) throw new NoMessageError(path, 'forward')
+          receiver.deliver(sent.message, sent.payload, takeHandled(queued))
+        },
+        isOnlyWork(),
+      )
     },
 
     register: ({ id }: Protocol<unknown>) => page.registry.register(id, ref),

@@ -284,7 +284,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       stopping ??= (async () => {
         // The caller has seen the stop begin.
         await undefined
-        page.isStopping = true
+        page.stoppingSinceMs = page.now()
         await ended(user.ref)
         await servers?.close()
         for (const end of page.registry.waiting) end(new SystemStoppedError(name, 'wait'))

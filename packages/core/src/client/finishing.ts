@@ -1,7 +1,7 @@
 // The first step of a graceful stop. `actor/cell/finishing.ts` has the same rules for nodes, with their reasons.
 import { isAwaited } from '../actor/ask/origin.ts'
 import { RUNNING, STOPPING } from '../supervision/states.ts'
-import type { Cell } from './cell.ts'
+import type { Cell, Life } from './cell.ts'
 import type { QueuedMessage } from './queue.ts'
 
 /** Whether a stop may wait for requests. A failure and a restart of an ancestor do not. */
@@ -17,7 +17,7 @@ export function endingsOf(cell: Cell): readonly Cell[] {
 
 /** Whether the stop of its system finds tells that an actor has accepted. */
 export function hasTellsToFinish({ page, state, front, back, beside, mailbox }: Cell): boolean {
-  if (!page.isStopping || state > RUNNING) return false
+  if (page.stoppingSinceMs === undefined || state > RUNNING) return false
   return Boolean(mailbox?.size) || [front, back, beside].flat().some(({ own, origin }) => !own && origin === null)
 }
 
@@ -29,8 +29,12 @@ export function hasBegunRequests(cell: Cell): boolean {
 
 /** Whether a request may need a further message, such as the result of a pipe. */
 function awaitsMessages({ life, stash, ending }: Cell): boolean {
-  for (const origin of life?.owed ?? []) if (isAwaited(origin)) return true
+  if (life !== null && owesReplies(life)) return true
   return !ending!.byItself && stash.some(({ origin }) => isAwaited(origin))
+}
+
+export function owesReplies({ owed }: Life): boolean {
+  return owed.values().some(isAwaited)
 }
 
 /** Whether a stopping actor handles a message. */

@@ -1,4 +1,10 @@
-import { CHECK_REQUESTS_MS, QUEUE_TIME_SHARE, QUEUE_UNFINISHED } from '../actor/cell/life.ts'
+import {
+  CHECK_REQUESTS_MS,
+  QUEUE_TIME_SHARE,
+  QUEUE_UNFINISHED,
+  timeBeforeCleanUpsMs,
+  timeForRequestsMs,
+} from '../actor/cell/life.ts'
 import { CHILD_FAILED } from '../actor/protocol.ts'
 import { toError, UnexpectedStopError } from '../errors.ts'
 import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
@@ -104,19 +110,29 @@ function awaitsRequests(cell: Cell, ending: Ending): boolean {
   let dueMs = ending.isFinishing && hasBegunRequests(cell) ? Infinity : 0
   for (const stopping of dueMs > 0 ? endingsOf(cell) : []) {
     const own = stopping.ending!
+    // An ancestor whose end is held has no limit yet.
+    if (!own.limit) continue
     if (own.requestsDueMs === undefined) {
-      own.requestsDueMs = own.dueMs
-      limit(stopping, own, own.dueMs)
+      own.requestsDueMs = Math.min(own.dueMs, page.now() + shareOfSystemMs(stopping))
+      limit(stopping, own, own.requestsDueMs)
     }
     dueMs = Math.min(dueMs, own.requestsDueMs)
   }
-  const leftMs = dueMs - page.now()
+  const { life } = cell
+  if (life?.cleanUps.length && life.owed.size > 0 && life.tasks + life.pipes === 0)
+    ending.cleanUpsDueMs ??= page.now() + timeBeforeCleanUpsMs(life.owed)
+  const leftMs = Math.min(dueMs, ending.cleanUpsDueMs ?? Infinity) - page.now()
   endFinishing(cell)
   if (leftMs <= 0) return false
   ending.isFinishing = true
   ending.nextCheck = page.after(Math.min(leftMs, CHECK_REQUESTS_MS), () => goOnEnding(cell))
   cell.goOn()
   return true
+}
+
+function shareOfSystemMs({ page, options }: Cell): number {
+  const usedMs = page.now() - (page.stoppingSinceMs ?? page.now())
+  return timeForRequestsMs(options.stopTimeoutMs ?? page.stopTimeoutMs, usedMs)
 }
 
 function endFinishing({ ending }: Cell): void {
@@ -151,8 +167,8 @@ function step(cell: Cell): void {
 
 /** Stops an actor when it has handled the messages that are queued now, or has used their share of its stop timeout. */
 function stopAfterQueued(cell: Cell): void {
-  const { page, options, ref } = cell
-  const limit = page.after(QUEUE_TIME_SHARE * (options.stopTimeoutMs ?? page.stopTimeoutMs), () => {
+  const { page, ref } = cell
+  const limit = page.after(QUEUE_TIME_SHARE * shareOfSystemMs(cell), () => {
     if (cell.state === RUNNING) page.log(ref.path).warn(QUEUE_UNFINISHED)
     stop(cell)
   })

@@ -14,8 +14,8 @@ export interface Page extends Turns {
   readonly uid: string
   readonly runtime: Runtime
   readonly askTimeoutMs: number
-  /** Set when the stop of the whole system begins. */
-  isStopping?: true
+  /** When the stop of the whole system has begun. */
+  stoppingSinceMs?: number
   readonly stopTimeoutMs: number
   readonly supervise: Supervision
   readonly registry: Registry

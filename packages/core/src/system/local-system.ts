@@ -47,6 +47,7 @@ import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
 import type { Census, Member } from './members.ts'
 import { type HookSettings, systemHooks } from './message-hooks.ts'
+import { quiescence } from './quiescence.ts'
 import { type ReadyOptions, ready } from './ready.ts'
 import { Receptionist, type Surroundings } from './receptionist.ts'
 import { RECEPTIONIST_NAME, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
@@ -448,6 +449,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const phases = this.stopPhases
     const remote = this.#remote
     await phases.runBeforeActors(this.clock.now())
+    phases.actorsStartedMs = this.timers.nowMs()
+    const finishing = quiescence(this.#user)
+    if (finishing !== null) await finishing
     await ended(this.#user)
     await phases.run('actors-stopped')
     const sending = remote?.finishSending() ?? null

@@ -44,6 +44,8 @@ export class StopPhases {
   passed: number | null = null
   /** The time at which the stop began. */
   startedMs = 0
+  /** The time at which the actors began to finish their work; null before that. */
+  actorsStartedMs: number | null = null
   /** Resolves when the other nodes that are stopping have completed a number of phases. */
   barrier: ((passed: number) => Promise<void>) | null = null
   /** Set when the node counts as down. It can save no more work, so no task may extend the time limit. */

@@ -43,6 +43,8 @@ export class LateAnswers<M extends EndedMessage> {
   readonly #onUnreturned: (error: Error) => void
   /** By their results, the oldest first. */
   readonly #open = new Map<unknown, Call<M>>()
+  /** The same for deferred replies. A handler may keep one for long, and it refuses nothing, so it holds up no answer. */
+  readonly #replies = new Map<unknown, Call<M>>()
   /** In the order in which their handlers have ended. */
   readonly #held = new Set<HeldAnswer>()
   #calls = 0
@@ -54,57 +56,53 @@ export class LateAnswers<M extends EndedMessage> {
     this.#onUnreturned = onUnreturned
   }
 
-  get isEmpty(): boolean {
-    return this.#open.size === 0
+  get hasReplies(): boolean {
+    return this.#replies.size > 0
   }
 
   /**
    * @param result what the handler has to return
    * @param turn that of the latest handler, or a later one
-   * @param pending the number of pending handlers
+   * @param pending the number of pending handlers, tasks and pipes
    */
   add<R>(name: string, result: R, turn: number, pending: number, apply: (message: M) => void): R {
-    this.#latestTurn = turn
-    this.#open.set(result, { name, number: ++this.#calls, turn, hasOneCandidate: pending === 1, apply })
+    const calls = name === 'reply' ? this.#replies : this.#open
+    if (calls === this.#open) this.#latestTurn = turn
+    calls.set(result, { name, number: ++this.#calls, turn, hasOneCandidate: pending === 1, apply })
     return result
   }
 
   /** Applies the calls of a handler that has returned `value`. Takes `message.origin`, unless `value` is its answer now. */
   returned(message: M, value: unknown): void {
-    if (this.#apply(value, message)) return
-    // A handler without a result need not return the call, if no other handler was pending.
+    if (applyCall(this.#replies, value, message) || applyCall(this.#open, value, message)) return
+    // A handler without a result need not return the call, if no other work was pending.
     if (value === undefined || value === Forwarded.instance) {
       for (const [result, call] of this.#open) {
-        if (call.hasOneCandidate && call.turn >= message.turn) this.#apply(result, message)
+        if (call.hasOneCandidate && call.turn >= message.turn) applyCall(this.#open, result, message)
       }
     }
     const { origin, turn } = message
-    if (origin === null || this.isEmpty || this.#latestTurn < turn) return
+    if (origin === null || this.#open.size === 0 || this.#latestTurn < turn) return
     this.#held.add({ origin, value, turn, lastCall: this.#calls })
     message.origin = null
   }
 
   /** Call it after each handler. Ends the calls that no pending handler can return, and the wait of the answers behind them. */
   sweep(oldestPendingTurn: number): void {
-    for (const [result, call] of this.#open) {
-      if (call.turn >= oldestPendingTurn) return void this.#release(call.number)
-      this.#open.delete(result)
-      this.#unreturned(call)
+    for (const calls of [this.#replies, this.#open]) {
+      for (const [result, call] of calls) {
+        if (call.turn >= oldestPendingTurn) break
+        calls.delete(result)
+        this.#unreturned(call)
+      }
     }
-    this.#release(Number.POSITIVE_INFINITY)
+    const [oldest] = this.#open.values()
+    this.#release(oldest?.number ?? Number.POSITIVE_INFINITY)
   }
 
   /** The incarnation has ended. */
   abandon(): void {
     for (const { origin } of this.#held) origin.abandoned('stopped')
-  }
-
-  /** @returns false if `result` is not that of an open call */
-  #apply(result: unknown, message: M): boolean {
-    const call = this.#open.get(result)
-    this.#open.delete(result)
-    call?.apply(message)
-    return call !== undefined
   }
 
   #release(oldestOpenCall: number): void {
@@ -122,12 +120,21 @@ export class LateAnswers<M extends EndedMessage> {
       'after an await, return its result from the handler',
     )
     this.#onUnreturned(error)
+    if (name === 'reply') return
     for (const held of this.#held) {
       if (held.turn > turn || held.lastCall < number) continue
       this.#held.delete(held)
       held.origin.fail(error, 'handler')
     }
   }
+}
+
+/** @returns false if `result` is not that of one of the calls */
+function applyCall<M>(calls: Map<unknown, Call<M>>, result: unknown, message: M): boolean {
+  const call = calls.get(result)
+  calls.delete(result)
+  call?.apply(message)
+  return call !== undefined
 }
 
 /** Answers a request with its handler's result. The deferred reply or the refusal of another request would pass for a value. */

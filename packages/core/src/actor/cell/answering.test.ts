@@ -138,6 +138,55 @@ test('the only pending handler need not return its forward, if it has no result'
   t.is(await answer, 'hello')
 })
 
+test('a forward after an await keeps its order with the further messages of its handler (law 1)', async (t) => {
+  const { runtime, system } = await world()
+  const log = []
+  const ledger = system.spawn(actor('ledger', () => ({ unhandled: (name) => void log.push(name) })))
+  const setup = (ctx) => ({
+    async add() {
+      await null
+      const forwarded = ctx.forward(ledger)
+      ledger.tell('commit')
+      return forwarded
+    },
+  })
+  system.spawn(actor('desk', setup)).tell('add')
+  await runtime.settle()
+  t.deepEqual(log, ['add', 'commit'])
+})
+
+test('a reply that its handler never returns costs no other request its answer (law 29)', async (t) => {
+  const { ends } = await twoAtOnce((ctx, name) => {
+    if (name === 'a') return name
+    ctx.reply()
+    throw Object.assign(new Error('broken'), { code: 'BROKEN' })
+  })
+  t.deepEqual(ends, ['a', 'failed: BROKEN'])
+})
+
+test('the task of one request does not inherit the abort of another (law 29)', async (t) => {
+  const { runtime, system } = await world()
+  const bank = system.spawn(actor('bank', () => ({ charge: () => timePasses(runtime, 50).then(() => 'charged') })))
+  const setup = (ctx) => ({
+    sell() {
+      const reply = ctx.reply()
+      ctx.task(() => timePasses(runtime, 10).then(async () => reply.resolve(await ctx.ask(bank, 'charge'))))
+      return reply
+    },
+    browse: () => timePasses(runtime, 100),
+  })
+  const ref = system.spawn(actor('office', setup))
+  const visitor = new AbortController()
+  const sold = endOf(ref.ask('sell'))
+  void endOf(ref.ask('browse', undefined, { signal: visitor.signal }))
+  await runtime.advance(20)
+
+  visitor.abort()
+  await runtime.advance(200)
+
+  t.is(await sold, 'charged')
+})
+
 test('a pipe that rejects before its handler has returned the reply fails that reply', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({

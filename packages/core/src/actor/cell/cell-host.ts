@@ -34,7 +34,7 @@ export interface CellHost {
   /** Whether the stop of the whole system has begun. */
   readonly isStopping: boolean
   /** `isUrgent` is set when the node counts as down. */
-  readonly stopPhases: { readonly isUrgent: boolean }
+  readonly stopPhases: { readonly isUrgent: boolean; readonly actorsStartedMs: number | null }
   /** Supervises actors that are spawned without a supervision. */
   readonly supervise: Supervision
   /** Finds actors that wait for one another; null if the system does not report them. */

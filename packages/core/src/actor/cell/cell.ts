@@ -16,6 +16,7 @@ import type { AnySpawnOptions } from '../spawn-options.ts'
 import type { Watcher } from '../watcher.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
 import { Children } from './children.ts'
+import { isLostAtStop } from './finishing.ts'
 import { callHandler, type HandlerTable, NO_HANDLERS, NO_NAME, noHandler } from './handler-table.ts'
 import { Incarnation } from './incarnation.ts'
 import { type ActorInfo, infoOf } from './inspect.ts'
@@ -254,7 +255,10 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   undelivered(reason: DeadLetterReason, head: Head, payload: unknown): void {
-    this.host.undelivered(reason, this.path, nameOf(head), payload, originOf(head))
+    const { host } = this
+    if (host.isStopping && isLostAtStop(this, reason, head))
+      host.dropped(reason, this.path, nameOf(head), payload, originOf(head))
+    else host.undelivered(reason, this.path, nameOf(head), payload, originOf(head))
   }
 
   get canHandle(): boolean {
@@ -375,15 +379,15 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return ending === null ? null : ending.limit
   }
 
-  /** Calls `ask` as if inside the pending handler, so that it inherits that message's deadline and ends with this actor. */
-  asking<T>(ask: () => T): T {
+  /** Calls `ask` so that it ends with this actor. @param isOfPending whether it inherits the deadline of the pending handler */
+  asking<T>(ask: () => T, isOfPending = true): T {
     const { dispatcher } = this
     const { running, head } = dispatcher
     if (running === this && (!this.busy || this.waiting!.interleaving)) return ask()
     // Outside of a turn, the dispatcher's cached time may be old.
     if (running === null) dispatcher.startLazyTimeouts()
     dispatcher.running = this
-    dispatcher.head = this.busy ? this.pendingHead : undefined
+    dispatcher.head = this.busy && isOfPending ? this.pendingHead : undefined
     try {
       const slots = this.waiting?.slots
       return slots != null && currentScope() === undefined ? slots.asking(ask) : ask()
@@ -480,6 +484,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** A deferred reply was given. A stop may have waited for it. */
   requestEnded(): void {
+    this.life?.onProgress?.()
     if (this.state === STOPPING && this.ending?.handlesMessages === true) lifecycle.turnEnded(this)
   }
 
@@ -495,7 +500,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   // Children and watchers
 
   spawn(actor: AnyActor, options: AnySpawnOptions): Cell {
-    if (this.state >= RESTARTING)
+    if (this.state >= RESTARTING && this.ending?.isFinishing !== true)
       throw new SystemStoppedError(this.path, `spawn the child "${options.name ?? actor.id}"`)
     const { ownLife } = this
     ownLife.children ??= new Children()

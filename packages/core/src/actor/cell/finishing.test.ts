@@ -1,5 +1,5 @@
 import test from 'ava'
-import { timePasses, world } from '../../testing/world.ts'
+import { nodeTest, timePasses, world } from '../../testing/world.ts'
 import { actor } from '../actor.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -32,7 +32,7 @@ for (const [how, defer] of Object.entries(DEFERRALS)) {
     const ends = [endOf(ref.ask('work', 0)), endOf(ref.ask('work', 150)), endOf(ref.ask('work', 0))]
     await runtime.advance(10)
 
-    const stopped = system.stop().then(() => runtime.clock.now())
+    const stopped = system.stop(ref).then(() => runtime.clock.now())
     for (const ms of [10, 180]) {
       await runtime.advance(ms)
       ends.push(endOf(ref.ask('work', 0)))
@@ -98,6 +98,70 @@ test('tells that do not fit into the stop timeout are logged dead letters, and c
 
   t.deepEqual([log.length, events.filter(({ type }) => type === 'dead-letter').length], [5, 15])
   t.regex(lines.join(), /warn has not handled its queue.*info closed/)
+})
+
+nodeTest('the stop of a system lets a request use an actor that was spawned later (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    sell() {
+      const reply = ctx.reply()
+      void timePasses(runtime, 100).then(() => ledger.ask('book').then(reply.resolve, reply.reject))
+      return reply
+    },
+  })
+  const office = system.spawn(actor('office', setup))
+  const ledger = system.spawn(actor('ledger', () => ({ book: () => 'booked' })))
+  const end = endOf(office.ask('sell'))
+  await runtime.advance(10)
+
+  void system.stop()
+  await runtime.advance(91)
+
+  t.is(await end, 'booked')
+  t.true(system.stopped)
+})
+
+test('the actors of a system share one time for replies that never come (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const feed = actor('feed', (ctx) => ({ poll: () => ctx.reply() }))
+  for (let n = 0; n < 5; n++) void endOf(system.spawn(feed).ask('poll', undefined, PATIENT))
+  await runtime.settle()
+
+  void system.stop()
+  await runtime.advance(6_001)
+
+  t.true(system.stopped)
+})
+
+test('a cleanup can give the deferred replies before their callers time out (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => {
+    const batch = []
+    ctx.onStop(() => timePasses(runtime, 10).then(() => batch.map((reply) => reply.resolve('saved'))))
+    return { save: () => batch[batch.push(ctx.reply()) - 1] }
+  }
+  const ref = system.spawn(actor('writer', setup))
+  const ends = Promise.all([endOf(ref.ask('save')), endOf(ref.ask('save'))])
+  await runtime.advance(1)
+
+  void system.stop()
+  await runtime.advance(5_000)
+
+  t.deepEqual(await ends, ['saved', 'saved'])
+})
+
+test('a request that a stop waits for can spawn a child (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const job = actor('job', () => ({ run: () => 'done' }))
+  const setup = (ctx) => ({ work: () => timePasses(runtime, 10).then(() => ctx.ask(ctx.spawn(job), 'run')) })
+  const ref = system.spawn(actor('office', setup))
+  const end = endOf(ref.ask('work'))
+  await runtime.advance(1)
+
+  void system.stop(ref)
+  await runtime.advance(100)
+
+  t.is(await end, 'done')
 })
 
 test('an actor that stops itself finishes its pipes, and handles no further tell (law 30)', async (t) => {

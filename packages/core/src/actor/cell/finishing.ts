@@ -2,6 +2,7 @@
 import { Fifo } from '../../mailbox/fifo.ts'
 import { STOPPING } from '../../supervision/states.ts'
 import { askIn, type Head, originOf } from '../ask/origin.ts'
+import type { DeadLetterReason } from '../dead-letter.ts'
 import { threadLoadOf } from '../threading.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
@@ -39,6 +40,12 @@ export function hasTellsToFinish(cell: Cell): boolean {
   return [waiting.unstashed, waiting.interleaved, waiting.deferred, waiting.mailbox].some((queue) =>
     queue instanceof Fifo ? queue.some((head) => isTell(head as Head)) : (queue?.size ?? 0) > 0,
   )
+}
+
+/** Whether a dead letter is a tell of the user that a stop has cost. */
+export function isLostAtStop(cell: Cell, reason: DeadLetterReason, head: Head): boolean {
+  const isUsers = !isBuiltIn(cell) || cell.actor.isRouter === true
+  return (reason === 'stopping' || reason === 'stopped') && isUsers && isTell(head)
 }
 
 /** A router or another node may have given a tell an origin. */

@@ -24,7 +24,7 @@ import { drains, type StopOptions } from './life.ts'
 import { drainAndStopItself, stopItself } from './lifecycle.ts'
 import { GoneTarget, LocalRef } from './local-ref.ts'
 import { enqueueOwn } from './offers.ts'
-import { markHandledBy } from './refusals.ts'
+import { isBuiltIn, markHandledBy } from './refusals.ts'
 import { type CleanUp, CleanUps, OwedReply, Resources } from './resources.ts'
 import { checkRoomInStash, forgetCurrent, stash, unstash } from './stash.ts'
 
@@ -193,9 +193,8 @@ export class Incarnation implements Context<AnyProtocol> {
     if (typeof ask !== 'function') throw new InvalidOptionError('ctx.ask', 'ref', 'a ref', ref)
     const cell = this.#cell
     const send = (): Promise<never> => ask.call(ref, name, ...payloadAndOptions)
-    // After an await any pending handler may be the caller, and the deadline of one request must not end another.
-    const hasSeveral = cell.pendingOwn !== null && (cell.waiting?.interleavedTurns?.size ?? 0) > 0
-    return hasSeveral ? send() : cell.asking(send)
+    // After an await any pending work may be the caller, and the deadline of one request must not end another.
+    return cell.asking(send, this.isOnlyWork)
   }
 
   become(handlers: object): void {
@@ -211,7 +210,7 @@ export class Incarnation implements Context<AnyProtocol> {
     const mayBeInterleaved = this.isAfterAwait && cell.interleavedNames !== null
     if (cell.current === null && !mayBeInterleaved) throw new NoMessageError(cell.path, 'stash')
     checkRoomInStash(cell)
-    if (!this.isAfterAwait) {
+    if (!this.isAfterAwait || this.isOnlyWork) {
       stash(cell, takeCurrent(cell), this)
       forgetCurrent(cell)
       return Forwarded.instance
@@ -299,7 +298,8 @@ export class Incarnation implements Context<AnyProtocol> {
   forward(to: AnyRef, name?: string, payload?: unknown): Forwarded {
     this.check('forward')
     const target = asActorRef(to)
-    return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload))
+    // An immediate forward keeps its order with the handler's further messages.
+    return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload), this.isOnlyWork)
   }
 
   /**
@@ -311,16 +311,27 @@ export class Incarnation implements Context<AnyProtocol> {
     return cell.dispatcher.running !== cell && countPending(cell) > 0 && cell.actor.isRouter !== true
   }
 
+  /** Whether the handler that the mailbox waits for is the only known work. Built-in actors keep their requests apart themselves. */
+  protected get isOnlyWork(): boolean {
+    const cell = this.#cell
+    return (
+      cell.pendingOwn !== null &&
+      countPending(cell) === 1 &&
+      (this.#resources?.hasOtherWork !== true || isBuiltIn(cell))
+    )
+  }
+
   /** Applies a call to the current message, or after an await to that of the handler that returns the result. */
-  protected answer(name: string, apply: (message: Message) => void): Forwarded {
-    if (this.isAfterAwait) return this.late(name, new Forwarded(), apply)
+  protected answer(name: string, apply: (message: Message) => void, isImmediate = false): Forwarded {
+    if (this.isAfterAwait && !isImmediate) return this.late(name, new Forwarded(), apply)
     apply(takeCurrent(this.#cell))
     return Forwarded.instance
   }
 
   protected late<R>(name: string, result: R, apply: (message: Message) => void): R {
     const cell = this.#cell
-    return this.own.ownLateAnswers.add(name, result, cell.dispatcher.turn, countPending(cell), apply)
+    const { own } = this
+    return own.ownLateAnswers.add(name, result, cell.dispatcher.turn, countPending(cell) + own.tasks + own.pipes, apply)
   }
 
   register(protocol: Protocol<AnyProtocol>): void {
@@ -365,6 +376,11 @@ export class Incarnation implements Context<AnyProtocol> {
   /** Null until a call after an await needs them. */
   get lateAnswers(): LateAnswers<Message> | null {
     return this.#resources?.lateAnswers ?? null
+  }
+
+  /** See `Resources.timeBeforeCleanUpsMs`. */
+  get timeBeforeCleanUpsMs(): number {
+    return this.#resources?.timeBeforeCleanUpsMs ?? Number.POSITIVE_INFINITY
   }
 
   get ownSignal(): AbortSignal | null {

@@ -157,6 +157,7 @@ function ends(cell: Cell, turn: InterleavedTurn): boolean {
     cell.host.report({ type: 'stale-result', path: cell.path })
     return false
   }
+  cell.life?.onProgress?.()
   if (cell.state !== RUNNING) turnEnded(cell)
   return true
 }

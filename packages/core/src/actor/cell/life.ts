@@ -4,6 +4,7 @@ import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { Cohort } from '../../supervision/cohort.ts'
 import { type EndingDetails, type FinalFailure, RESTARTING } from '../../supervision/states.ts'
 import type { Supervision, Supervisor } from '../../supervision/supervision.ts'
+import type { Origin } from '../ask/origin.ts'
 import type { Watcher } from '../watcher.ts'
 import type { Cell } from './cell.ts'
 import type { Children } from './children.ts'
@@ -43,6 +44,8 @@ export class Life {
   ending: Ending | null = null
   /** Whether the end of the incarnation has to wait. Null except for routers: see `finishBeforeStop`. */
   delaysStop: ((isDrain: boolean) => boolean) | null = null
+  /** Called when a deferred reply is given or an interleaved handler ends, while the stop of the system waits for that. */
+  onProgress: (() => void) | null = null
   /** Null unless an async setup is pending. */
   setup: PendingSetup | null = null
   /** The error of the latest setup that has ended. The end of an incarnation with handlers clears it. */
@@ -86,6 +89,8 @@ export class Ending {
   nextCheck: Deadline | null = null
   /** The end of the time for the requests of this actor and its descendants; null unless one of them has had to wait. */
   requestsDueMs: number | null = null
+  /** See `timeBeforeCleanUpsMs`. */
+  cleanUpsDueMs: number = Number.POSITIVE_INFINITY
   /** The active timer: first the stop timeout, then the restart delay. */
   limit: Deadline | null = null
 
@@ -117,6 +122,18 @@ export class Ending {
     this.limit?.cancel()
     this.limit = null
   }
+}
+
+/** A stop waits this long for replies that a cleanup may give, in ms. The rest of their callers' time is for that cleanup. */
+export function timeBeforeCleanUpsMs(owed: Iterable<Origin | null>): number {
+  let longestMs = 0
+  for (const origin of owed) longestMs = Math.max(longestMs, origin?.remainingMs() ?? 0)
+  return QUEUE_TIME_SHARE * longestMs
+}
+
+/** The actors of a system share one time for their requests. Each gets the rest of it, and at least a twentieth. */
+export function timeForRequestsMs(stopTimeoutMs: number, usedMs: number): number {
+  return Math.max(stopTimeoutMs - usedMs, stopTimeoutMs / 20)
 }
 
 /** How an actor is asked to stop. */

@@ -30,6 +30,7 @@ import {
   PARKED,
   QUEUE_TIME_SHARE,
   QUEUE_UNFINISHED,
+  timeForRequestsMs,
   WINDING,
 } from './life.ts'
 import { enqueueOwn, rejectOffers } from './offers.ts'
@@ -80,7 +81,7 @@ export function stop(cell: Cell): void {
   // The limit is for a router that is suspended, or whose setup fails.
   else if (cell.actor.isRouter === true && cell.queued > 0) stopAfterQueued(cell, timeToStopMs(cell))
   else if (hasTellsToFinish(cell))
-    stopAfterQueued(cell, QUEUE_TIME_SHARE * Math.min(timeToStopMs(cell), reserveTimeForRequests(cell)))
+    stopAfterQueued(cell, QUEUE_TIME_SHARE * Math.min(shareOfSystemMs(cell), reserveTimeForRequests(cell)))
   else stopNow(cell)
 }
 
@@ -296,7 +297,7 @@ function step(cell: Cell): void {
 
 /** Lets a stopping actor handle the messages that its open requests need. @returns false once none is left, or their time is over */
 function awaitsRequests(cell: Cell, ending: Ending): boolean {
-  const leftMs = ending.isFinishing && hasBegunRequests(cell, ending) ? reserveTimeForRequests(cell) : 0
+  const leftMs = ending.isFinishing && hasBegunRequests(cell, ending) ? timeToFinishMs(cell, ending) : 0
   if (leftMs <= 0) {
     ending.endFinishing()
     return false
@@ -305,6 +306,12 @@ function awaitsRequests(cell: Cell, ending: Ending): boolean {
     ending.nextCheck = cell.host.timers.after(Math.min(leftMs, CHECK_REQUESTS_MS), () => post(cell, 'wind-down'))
   cell.schedule()
   return true
+}
+
+function timeToFinishMs(cell: Cell, ending: Ending): number {
+  const nowMs = cell.host.timers.nowMs()
+  if (ending.cleanUpsDueMs === Infinity) ending.cleanUpsDueMs = nowMs + cell.incarnation!.timeBeforeCleanUpsMs
+  return Math.min(reserveTimeForRequests(cell), ending.cleanUpsDueMs - nowMs)
 }
 
 /**
@@ -323,13 +330,20 @@ export function reserveTimeForRequests(cell: Cell): number {
     if (ending.phase === OVER) return 0
     if (ending.requestsDueMs === null) {
       const leftMs = ending.limit === null ? timeToStopMs(stopping) : timers.remainingMs(ending.limit)
-      ending.requestsDueMs = nowMs + Math.min(leftMs, stopping.actor.maxFinishingMs ?? leftMs)
+      const grantedMs = Math.min(leftMs, shareOfSystemMs(stopping), stopping.actor.maxFinishingMs ?? leftMs)
+      ending.requestsDueMs = nowMs + grantedMs
       ending.endWait()
-      ending.limit = timers.after(leftMs + timeToStopMs(stopping), () => overdue(stopping))
+      ending.limit = timers.after(grantedMs + timeToStopMs(stopping), () => overdue(stopping))
     }
     dueMs = Math.min(dueMs, ending.requestsDueMs)
   }
   return dueMs - nowMs
+}
+
+function shareOfSystemMs(cell: Cell): number {
+  const { stopPhases, timers } = cell.host
+  const nowMs = timers.nowMs()
+  return timeForRequestsMs(timeToStopMs(cell), nowMs - (stopPhases.actorsStartedMs ?? nowMs))
 }
 
 /** Screens a queued message of a stopping actor. @returns false if it was discarded */

@@ -17,6 +17,7 @@ import type { Terminated, Watcher } from '../watcher.ts'
 import type { Message } from './answering.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
+import { timeBeforeCleanUpsMs } from './life.ts'
 import { LocalRef } from './local-ref.ts'
 import { enqueueOwn } from './offers.ts'
 import { markHandledBy } from './refusals.ts'
@@ -161,13 +162,32 @@ export class Resources {
   }
 
   failReplyTo(origin: Origin, error: Error): void {
-    if (origin === this.#cell.currentOrigin && this.lateAnswers?.isEmpty === false)
+    if (origin === this.#cell.currentOrigin && this.lateAnswers?.hasReplies === true)
       this.#earlyFailure = { origin, error }
     else this.owedTo(origin)?.fail(error)
   }
 
+  /** Whether code of earlier messages is known to be running. */
+  get hasOtherWork(): boolean {
+    return this.tasks + this.pipes > 0 || this.owesReplies
+  }
+
+  /**
+   * The time after which the cleanups have to run, if one of them is to give the deferred replies, as that of a batch does.
+   *
+   * @returns ms; Infinity if there is no cleanup, or if a pipe or a task may give the replies
+   */
+  get timeBeforeCleanUpsMs(): number {
+    if (this.#cleanUps === null || this.tasks + this.pipes > 0 || !this.owesReplies) return Number.POSITIVE_INFINITY
+    return timeBeforeCleanUpsMs(this.#owed.values().map(({ origin }) => origin))
+  }
+
   get owesReplies(): boolean {
-    for (const { origin } of this.#owed.values()) if (isAwaited(origin)) return true
+    for (const { origin } of this.#owed.values()) {
+      if (isAwaited(origin)) return true
+      // A reply that is never given must not be passed again at each call.
+      if (origin!.remainingMs() === 0) this.#owed.delete(origin!)
+    }
     return false
   }
 

@@ -30,9 +30,10 @@ export function stash(cell: Cell, message: Message, scope: { readonly live: bool
 }
 
 /** The current message was stashed, and must not be stashed twice. */
-export function forgetCurrent({ dispatcher }: Cell): void {
-  dispatcher.head = null
-  dispatcher.payload = undefined
+export function forgetCurrent(cell: Cell): void {
+  const place = cell.pendingOwn ?? cell.dispatcher
+  place.head = null
+  place.payload = undefined
 }
 
 /** Returns all stashed messages to the front of the mailbox, in order. */
