@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util'
 import {
   type BalancingStrategy,
-  HashBalancing,
+  BoundedRingHash,
   LeastConnections,
   LeastLoaded,
   PeakEwma,
@@ -46,7 +46,8 @@ const BALANCING = {
   'least-loaded': LeastLoaded,
   'two-choices': TwoChoices,
   'peak-ewma': PeakEwma,
-  hash: HashBalancing,
+  // Any server can serve any key, so the keys of a lost one need not wait until it counts as down.
+  hash: BoundedRingHash,
 }
 const WRITES = { through: WriteThrough, around: WriteAround, behind: WriteBehind }
 const REPLICATION = {

@@ -38,8 +38,8 @@ interface Known {
   /** A handler of the current incarnation is running. */
   isBusy: boolean
   isKilled: boolean
-  /** The current incarnation has failed. If it then exceeds its stop timeout, its clean-ups are skipped. */
-  hasFailed: boolean
+  /** When the stop or the restart of the current incarnation has begun. */
+  endBeganMs: number
   isNoticed: boolean
   /** Clean-ups of the current incarnation that have not begun, in the order they were added. */
   cleanUps: number[]
@@ -94,7 +94,7 @@ class Workload {
       incarnation: 0,
       isBusy: false,
       isKilled: false,
-      hasFailed: false,
+      endBeganMs: Number.POSITIVE_INFINITY,
       isNoticed: false,
       cleanUps: [],
       open: new Set(),
@@ -127,8 +127,9 @@ class Workload {
     return actor(Target, (ctx) => {
       const incarnation = ++known.incarnation
       known.isBusy = false
-      known.hasFailed = false
-      known.cleanUps = []
+      known.endBeganMs = Number.POSITIVE_INFINITY
+      harness.expect(known.cleanUps.length === 0, `${run} restarts before its clean-ups have run`)
+      ctx.signal.addEventListener('abort', () => Object.assign(known, { endBeganMs: harness.nowMs }))
       for (let left = harness.random.below(4); left > 0; left--) this.#addCleanUp(ctx, run, known)
       return {
         work: async ({ id, takesMs }) => {
@@ -158,8 +159,8 @@ class Workload {
     ctx.onStop(() => {
       const due = incarnation === known.incarnation ? known.cleanUps.pop() : undefined
       harness.expect(due === number, `clean-up ${number} of ${run} runs, due is ${due ?? 'none'}`)
-      harness.expect(!known.isBusy, `${run} cleans up while its handler is under way`)
-      harness.expect(!known.isKilled, `${run} cleans up after it was killed`)
+      const isOverdue = harness.nowMs >= known.endBeganMs + STOP_TIMEOUT_MS - SLACK_MS
+      harness.expect(!known.isBusy || isOverdue, `${run} cleans up while its handler is under way`)
       this.#watcher.tell('said', run)
       return takesMs === 0 ? undefined : harness.sleep(takesMs)
     })
@@ -209,7 +210,7 @@ class Workload {
         harness.ended(`watch ${watch}`)
         const known = this.#known.get(run)!
         known.isNoticed = true
-        const isDone = known.isKilled || known.hasFailed || known.cleanUps.length === 0
+        const isDone = known.cleanUps.length === 0
         harness.expect(isDone, `a notice of the end of ${run} before its clean-ups have run`)
       },
     }))
@@ -220,15 +221,12 @@ class Workload {
       const { id } = event.payload as Work
       for (const { open } of this.#known.values()) open.delete(id)
     }
-    if (event.type !== 'actor-killed' && event.type !== 'actor-failed') return
-    const known = this.#known.get(Number(event.path.slice('/user/'.length)))!
-    if (event.type === 'actor-killed') known.isKilled = true
-    else known.hasFailed = true
+    if (event.type === 'actor-killed') this.#known.get(Number(event.path.slice('/user/'.length)))!.isKilled = true
   }
 }
 
 /**
- * Busy actor: stops, time-outs, failures and watches. Each clean-up runs at most once, and each watch brings one
+ * Busy actor: stops, time-outs, failures and watches. Each clean-up runs once, and each watch brings one
  * notice. Checks "Restart", "Stopping" and "Watching" of docs/actors.md.
  */
 export const endings: Scenario = scenario({

@@ -11,7 +11,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['N failures are N restarts, and one more stops the actor (law 7)', 'supervision'],
   ['limits of nested supervisors multiply, and failing set-ups wait between attempts (law 7)', 'escalation'],
   ['cohorts stop in reverse order and start in order, without temporary siblings (law 8)', 'supervision'],
-  ['a stop during an await runs each clean-up at most once, and keeps its time limit (law 9)', 'endings'],
+  ['a stop during an await runs each clean-up once, and keeps its time limit (law 9)', 'endings'],
   ['large messages arrive unchanged, and no later message overtakes them (law 1, law 10)', 'large-messages'],
   ['the queues of a slow receiver are bounded on both sides, and never stop (law 19)', 'slow-receiver'],
   ['a producer stays near the capacity, and no stream completes with values missing (law 19)', 'backpressure'],

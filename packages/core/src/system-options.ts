@@ -110,7 +110,7 @@ export interface CreateSystemOptions {
   readonly diagnostics?: boolean
   /** The timeout of an ask, in ms. Default 5,000, which is longer than any pause of a healthy node. */
   readonly askTimeoutMs?: number
-  /** The time limit for an actor to stop in order, in ms. The whole system has five times as long. Default 5,000. */
+  /** The time limit for an actor to stop in order, in ms. The whole system has five times as long, beside its waits for open work. Default 5,000. */
   readonly stopTimeoutMs?: number
   /** How long a connection can be lost before its node counts as down, in ms. Default 10,000. */
   readonly disconnectGraceMs?: number

@@ -261,7 +261,7 @@ test('an actor that is stopped or restarted does not fail when its handler await
   const work: Work = (ctx, store) => store.ask('get', 'a', { signal: ctx.signal })
   const ends = Promise.all([refusal(t, ref.ask('work', work)), refusal(t, ref.ask('count'))])
   await runtime.advance(10)
-  const stopped = system.stop()
+  const stopped = system.stop(ref)
   await runtime.advance(10)
 
   t.deepEqual(

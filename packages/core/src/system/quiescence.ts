@@ -19,7 +19,7 @@ export function quiescence(user: Cell): Promise<void> | null {
   const wait = async (first: Cell): Promise<void> => {
     let working: Cell | null = first
     while (working !== null && timers.nowMs() < dueMs) {
-      await progressOf(working)
+      await progressOf(working, Math.min(CHECK_MS, dueMs - timers.nowMs()))
       // The last message of its queue may still be running.
       if (!hasOpenWork(working) && !isHandling(working)) working = findWorking(user)
     }
@@ -51,9 +51,9 @@ function isHandling(cell: Cell): boolean {
 }
 
 /** Resolves when the actor may have finished. On virtual time that must need no timer. */
-function progressOf(cell: Cell): Promise<void> {
+function progressOf(cell: Cell, limitMs: number): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
-  const check = cell.host.timers.after(CHECK_MS, resolve)
+  const check = cell.host.timers.after(limitMs, resolve)
   const life = cell.ownLife
   life.onProgress = resolve
   if (cell.queued > 0 || cell.pendingOwn !== null) afterQueued(cell, resolve)

@@ -245,7 +245,7 @@ test('an answered ask leaves no deadline, and an ended actor cannot be reached b
 
 // The end
 
-test('system.stop ends after five times stopTimeoutMs at the latest, and later asks fail', async (t) => {
+test('system.stop gives hanging handlers their common time, then five times stopTimeoutMs, and later asks fail', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false, stopTimeoutMs: 100 })
   const stuck = actor('stuck', () => ({ hang: () => new Promise<void>(() => {}) }))
@@ -259,7 +259,7 @@ test('system.stop ends after five times stopTimeoutMs at the latest, and later a
 
   await runtime.advance(2_000)
 
-  t.is(stopped, 500)
+  t.is(stopped, 40 + 500)
   await t.throwsAsync(refs[0]!.ask('hang'), { message: /stopped/ })
   t.throws(() => system.spawn(echo), { instanceOf: SystemStoppedError })
 })
