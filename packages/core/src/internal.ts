@@ -20,7 +20,6 @@ export { ActorRef, nodeOf } from './actor/ref.ts'
 // Links, peers and clients
 
 export { DataCodec } from './codec/cbor.ts'
-export { classTraitsOf, hasPrivateMembers } from './codec/hidden-state.ts'
 export { lostClassIn } from './codec/lost-class.ts'
 export { temporalTypeOf } from './codec/marks.ts'
 export { AccessError } from './remoting/clients/access.ts'

@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
-import { describeHidden } from '@troupe/core/hooks/internal'
-import { ActorRef, classTraitsOf, hasPrivateMembers } from '@troupe/core/internal'
+import { classTraitsOf, describeHidden, hasPrivateMembers } from '@troupe/core/hooks/internal'
+import { ActorRef } from '@troupe/core/internal'
 
 type Fields = Record<PropertyKey, unknown>
 

@@ -14,14 +14,6 @@ export interface AskOptions {
   readonly signal?: AbortSignal
 }
 
-/**
- * Marks options of an ask that an actor makes for somebody's tell, to hear of its end. Its handler may take any time: it is
- * never overdue.
- *
- * @internal
- */
-export const FOR_TELL: unique symbol = Symbol.for('troupe.forTell')
-
 /** Marks options of an ask that a `node` passes on. Its value is the ask's `Origin.earlierQueue`. @internal */
 export const EARLIER_QUEUE: unique symbol = Symbol.for('troupe.earlierQueue')
 

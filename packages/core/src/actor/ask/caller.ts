@@ -1,4 +1,3 @@
-import { FOR_TELL } from './ask.ts'
 import type { Head, Origin } from './origin.ts'
 
 /**
@@ -58,10 +57,9 @@ export function tellBy(caller: Caller | null, name: string): Origin | null {
 /** An option of an ask that passes a client's message on. No decoded value has a symbol, so no client can set it. */
 const FOR_CALLER: unique symbol = /* @__PURE__ */ Symbol.for('troupe.forCaller')
 
-/** The options of an ask that passes a message on, in the name of its caller. @param isTell whether that message is a tell */
-export function askingFor<O extends object>(caller: Caller | null, options: O, isTell = false): O {
-  const marked = isTell ? { ...options, [FOR_TELL]: true } : options
-  return caller === null ? marked : { ...marked, [FOR_CALLER]: caller }
+/** The options of an ask that passes a message on, in the name of its caller. */
+export function askingFor<O extends object>(caller: Caller | null, options: O): O {
+  return caller === null ? options : { ...options, [FOR_CALLER]: caller }
 }
 
 export function callerIn(options: object | undefined): Caller | null {

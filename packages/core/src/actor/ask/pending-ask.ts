@@ -45,7 +45,7 @@ const LIMITED = 8
 const ABORTABLE = 16
 /** The ask that waited for the asker was aborted. */
 const ABORTED_WITH_ASKER = 32
-/** Made for a tell: see the option `FOR_TELL`. */
+/** Made to learn of the end of somebody's tell. Its handler may take any time. */
 const OF_TELL = 64
 /** See `Origin.markHandled`. */
 const HANDLED = 128
