@@ -68,6 +68,7 @@ export { within } from './system/time-limit.ts'
 
 // Errors and options
 
+export { hasPrivateMembers } from './codec/hidden-state.ts'
 export {
   assert,
   FrameTooLargeError,

@@ -78,7 +78,7 @@ export {
 } from '../actor/routing.ts'
 export { finishRequests, isStopping, mayBeDowned, retire, stopsGracefully, timeToStopMs } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
-export { classTraitsOf, hasPrivateMembers } from '../codec/hidden-state.ts'
+export { classTraitsOf } from '../codec/hidden-state.ts'
 export { Fifo } from '../mailbox/fifo.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
 export { isNodeDown, whenSilent } from '../remoting/peers/remote-ref.ts'
