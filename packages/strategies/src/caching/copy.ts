@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { classTraitsOf, describeHidden, hasPrivateMembers } from '@troupe/core/hooks/internal'
+import { classTraitsOf, describeHidden } from '@troupe/core/hooks/internal'
 import { ActorRef, hasPrivateMembers } from '@troupe/core/internal'
 
 type Fields = Record<PropertyKey, unknown>
