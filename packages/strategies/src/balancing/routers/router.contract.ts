@@ -55,10 +55,10 @@ const promises: Record<string, (t: Assertions, stage: RouterStage, start: Start)
   },
 
   'a message is refused when its key function throws': async (t, { runtime }, start) => {
-    const keyOf = (_: string, payload: unknown): string => (payload as { readonly id: string }).id
+    const keyOf = (_: string, payload: unknown): string => (payload as { readonly user: { id: string } }).user.id
     const router = start(2, { strategy: new HashBalancing(), key: keyOf })
 
-    const { cause } = await within(runtime, failure(router.ask('who')))
+    const { cause } = await within(runtime, failure(router.ask('keyed', { key: 'a' })))
     t.is(cause instanceof ReplyError && cause.causeName, 'TypeError')
     t.is((await within(runtime, router.ask('$report'))).routees.length, 2)
   },
