@@ -59,7 +59,7 @@ export interface Ending {
   /** The end of the time for the requests of this actor and its descendants, once one of them has had to wait. */
   requestsDueMs?: number
   /** See `timeBeforeCleanUpsMs`. */
-  cleanUpsDueMs?: number
+  cleanUpsDueMs?: number | undefined
   /** When the time limit is over, on the clock. */
   dueMs: number
   /** Set once the time limit has begun. */

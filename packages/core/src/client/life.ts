@@ -10,7 +10,7 @@ import { toError, UnexpectedStopError } from '../errors.ts'
 import { BY_ITSELF, IN_A_TURN, MIN_SETUP_BACKOFF_MS, reportFailure } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import type { Cell, Ending, Life } from './cell.ts'
-import { endingsOf, hasBegunRequests, hasTellsToFinish, mayFinish } from './finishing.ts'
+import { endingsOf, hasBegunRequests, hasTellsToFinish, mayFinish, owesReplies } from './finishing.ts'
 import { next, type QueuedMessage, queuedMessage, refuse, takeBack } from './queue.ts'
 import { type Causes, cohortOf, endsParent, judgeFailure } from './supervision.ts'
 
@@ -119,7 +119,8 @@ function awaitsRequests(cell: Cell, ending: Ending): boolean {
     dueMs = Math.min(dueMs, own.requestsDueMs)
   }
   const { life } = cell
-  if (life?.cleanUps.length && life.owed.size > 0 && life.tasks + life.pipes === 0)
+  if (!life || !owesReplies(life)) ending.cleanUpsDueMs = undefined
+  else if (life.cleanUps.length > 0 && life.tasks + life.pipes === 0)
     ending.cleanUpsDueMs ??= page.now() + timeBeforeCleanUpsMs(life.owed)
   const leftMs = Math.min(dueMs, ending.cleanUpsDueMs ?? Infinity) - page.now()
   endFinishing(cell)

@@ -150,6 +150,31 @@ test('a cleanup can give the deferred replies before their callers time out (law
   t.deepEqual(await ends, ['saved', 'saved'])
 })
 
+test('a deferred reply whose caller gives up does not end the wait for a stashed ask (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => {
+    ctx.onStop(() => {})
+    ctx.after(500, 'open')
+    return {
+      poll: () => ctx.reply(),
+      work: () => ctx.stash(),
+      open() {
+        ctx.become({ work: () => 'done' })
+        ctx.unstash()
+      },
+    }
+  }
+  const ref = system.spawn(actor('office', setup))
+  void endOf(ref.ask('poll', undefined, { timeoutMs: 5 }))
+  const end = endOf(ref.ask('work'))
+  await runtime.advance(10)
+
+  void system.stop(ref)
+  await runtime.advance(1_000)
+
+  t.is(await end, 'done')
+})
+
 test('a request that a stop waits for can spawn a child (law 30)', async (t) => {
   const { runtime, system } = await world()
   const job = actor('job', () => ({ run: () => 'done' }))

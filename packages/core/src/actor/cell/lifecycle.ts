@@ -310,7 +310,9 @@ function awaitsRequests(cell: Cell, ending: Ending): boolean {
 
 function timeToFinishMs(cell: Cell, ending: Ending): number {
   const nowMs = cell.host.timers.nowMs()
-  if (ending.cleanUpsDueMs === Infinity) ending.cleanUpsDueMs = nowMs + cell.incarnation!.timeBeforeCleanUpsMs
+  const incarnation = cell.incarnation!
+  if (!incarnation.owesReplies) ending.cleanUpsDueMs = Infinity
+  else if (ending.cleanUpsDueMs === Infinity) ending.cleanUpsDueMs = nowMs + incarnation.timeBeforeCleanUpsMs
   return Math.min(reserveTimeForRequests(cell), ending.cleanUpsDueMs - nowMs)
 }
 

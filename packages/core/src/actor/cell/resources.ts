@@ -178,7 +178,7 @@ export class Resources {
    * @returns ms; Infinity if there is no cleanup, or if a pipe or a task may give the replies
    */
   get timeBeforeCleanUpsMs(): number {
-    if (this.#cleanUps === null || this.tasks + this.pipes > 0 || !this.owesReplies) return Number.POSITIVE_INFINITY
+    if (this.#cleanUps === null || this.tasks + this.pipes > 0) return Number.POSITIVE_INFINITY
     return timeBeforeCleanUpsMs(this.#owed.values().map(({ origin }) => origin))
   }
 
