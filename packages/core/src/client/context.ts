@@ -24,7 +24,7 @@ import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import { STOPPING } from '../supervision/states.ts'
 import type { Cell, Life } from './cell.ts'
-import { owesReplies, survivesErrors } from './finishing.ts'
+import { survivesErrors } from './finishing.ts'
 import { attempt, cleanUp, fail, goOnEnding, notify, putOwn, stop } from './life.ts'
 import { unstash } from './messages.ts'
 import { type QueuedMessage, queuedMessage } from './queue.ts'
@@ -121,8 +121,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const isAfterAwait = (): boolean => page.running !== cell && cell.pending.size > 0
 
   /** Whether the handler that the queue waits for is the only known work. */
-  const isOnlyWork = (): boolean =>
-    cell.busy !== null && cell.pending.size + life.tasks + life.pipes === 1 && !owesReplies(life)
+  const isOnlyWork = (): boolean => cell.busy !== null && cell.pending.size + life.tasks + life.pipes === 1
 
   /** Applies a call to the current message, or after an await to that of the handler that returns `result`. */
   const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void, isImmediate = false): R => {

@@ -169,7 +169,7 @@ export class Resources {
 
   /** Whether code of earlier messages is known to be running. */
   get hasOtherWork(): boolean {
-    return this.tasks + this.pipes > 0 || this.owesReplies
+    return this.tasks + this.pipes > 0
   }
 
   /**
