@@ -507,6 +507,6 @@ slowTest(
     child.kill('SIGTERM')
 
     t.is(await exited, 1)
-    t.deepEqual(heard, ['handler began', 'actor-killed', 'stopped'])
+    t.deepEqual(heard, ['handler began', 'actor-killed', 'clean-up ran', 'stopped'])
   },
 )
