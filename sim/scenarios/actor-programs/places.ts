@@ -5,11 +5,11 @@ import { balancer, HashBalancing, LeastConnections, node, pool, RoundRobin } fro
 import type { World } from '@troupe/testkit'
 import { type Service, serviceOf } from './service.ts'
 
-/** Where the service runs, seen from its caller. */
+/** The location of the service, relative to its caller. */
 export type Place = (typeof PLACES)[number]
 export const PLACES = ['local', 'thread', 'other-node', 'server-of-a-page', 'page'] as const
 
-/** What stands between the caller and the service. A page has no routers. */
+/** The router between the caller and the service. A page has no routers. */
 export type Front = (typeof FRONTS)[number]
 export const FRONTS = ['none', 'pool', 'node', 'balancer', 'keyed-balancer', 'singleton'] as const
 

@@ -1,6 +1,6 @@
 import type { Random } from '@troupe/core'
 
-/** What a handler awaits before it ends: a promise job, a service outside the program, or a child. */
+/** A handler awaits a promise job, a service outside the program, or a child. */
 export type Wait = 'job' | 'outside' | 'child'
 
 /** How a handler ends. The README of the simulations describes each way. */

@@ -175,6 +175,7 @@ class Observing {
 
   #offerTotal(): Promise<void> {
     const total = { sent: this.#sent, end: this.#end }
+    // An observer that is gone needs no total, and one that was unreachable asks for it again.
     return this.ref.offer('total', total, { timeoutMs: Number.POSITIVE_INFINITY }).catch(() => {})
   }
 

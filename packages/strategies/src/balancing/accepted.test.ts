@@ -1,4 +1,4 @@
-// What a router has accepted is handled once, or reported.
+// A router handles each accepted message once, or reports it.
 import { actor, bounded, createSystem, oneForAll, protocol, relayed, SeededRandom } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
 import { manualRuntime } from '@troupe/core/testing'
