@@ -584,7 +584,7 @@ test.serial('callers that retry immediately do not occupy an overloaded node', a
 test.serial('a lasting overload has Retry-After, a metric, and a fault until it ends', async (t) => {
   const logged = []
   const log = (level, _path, line) => (level === 'error' || /overloaded/.test(line)) && logged.push(level)
-  const expose = [entitiesOf(Work, { messages: ['work'] })]
+  const expose = [entitiesOf(Work, { messages: ['work'], allow: () => true })]
   const scene = await start({ admit: () => ({ id: 'ada' }), expose, log })
   const { world, a, b } = scene
   for (const { system } of [a, b]) appearInConsole(system)

@@ -49,7 +49,7 @@ async function setUp(t) {
     name: 'a',
     log: false,
     admit: ({ token }) => (users.has(token) ? { id: token } : null),
-    expose: [entitiesOf(Room, { messages: ['topic', 'echo', 'lines'] })],
+    expose: [entitiesOf(Room, { messages: ['topic', 'echo', 'lines'], allow: () => true })],
   })
   t.teardown(() => system.stop())
   const own = entities(system, entity(Room, room)).get('tea')

@@ -52,7 +52,10 @@ export interface CreateSystemOptions {
    * from strangers. Default `node`.
    */
   readonly role?: 'node' | 'client'
-  /** The protocols whose registered actors clients can find. `exposed` and `entitiesOf` add rules. Default none. */
+  /**
+   * The protocols whose registered actors clients can find. `exposed` and `entitiesOf` add rules. With `admit`, each entry needs
+   * rules, and a client reaches only what they list, also through a ref that it has received. Default none.
+   */
   readonly expose?: readonly Exposure[]
   /**
    * Decides on each connection of a client, and returns its `ctx.caller`; null refuses it. Clients then need no secret, unless there

@@ -31,7 +31,9 @@ slowTest('a reload exposes and withdraws messages, over HTTP and for a page that
   const options = { admit, env: { PORT, DATA_FOLDER }, log: false, stopOnSignals: false }
   const start = () => startServer({ server: createServer(), ...options })
   const load = (...messages) =>
-    sharedSystem(t.title, start, { expose: messages.length === 0 ? [] : [entitiesOf(Lamp, { messages })] })
+    sharedSystem(t.title, start, {
+      expose: messages.length === 0 ? [] : [entitiesOf(Lamp, { messages, allow: () => true })],
+    })
   const system = await load()
   t.teardown(() => system.stop())
   const own = entities(system, lamp).get('a')
@@ -67,7 +69,10 @@ slowTest('a reload exposes and withdraws messages, over HTTP and for a page that
 test('only the first expose counts without reload, and a node without admit is refused', async (t) => {
   const start = (options) => () => createSystem({ name: 'a', log: false, ...options })
   const load = (...messages) =>
-    sharedSystem(t.title, start({ admit }), { reload: false, expose: [entitiesOf(Lamp, { messages })] })
+    sharedSystem(t.title, start({ admit }), {
+      reload: false,
+      expose: [entitiesOf(Lamp, { messages, allow: () => true })],
+    })
   const system = await load('on')
   t.teardown(() => system.stop())
   entities(system, lamp)
@@ -85,7 +90,7 @@ test('only the first expose counts without reload, and a node without admit is r
 test('a reload that withdraws a message ends its HTTP followers before their next value', async (t) => {
   const Counter = protocol('counter')
   const load = (...expose) => sharedSystem(t.title, () => createSystem({ name: 'a', admit, log: false }), { expose })
-  const system = await load(entitiesOf(Counter, { messages: ['get'] }))
+  const system = await load(entitiesOf(Counter, { messages: ['get'], allow: () => true }))
   t.teardown(() => system.stop())
   const counter = entity(Counter, (ctx) => {
     const state = ctx.state({ count: 0 })

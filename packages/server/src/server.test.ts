@@ -29,7 +29,7 @@ const Echo = protocol('echo')
 const optionsWith = (env) => ({
   server: createServer((_, response) => response.end('page')),
   admit: ({ token }) => (token ? { id: token } : null),
-  expose: [entitiesOf(Echo, { messages: ['me'] })],
+  expose: [entitiesOf(Echo, { messages: ['me'], allow: () => true })],
   env,
   log: false,
   stopOnSignals: false,

@@ -91,9 +91,9 @@ function slowService(look) {
 for (const way of ['a call', 'HTTP']) {
   test(`the trace and baggage of ${way} reach entities, jobs, steps and threads`, async (t) => {
     const expose = [
-      entitiesOf(Desk, { messages: ['open'] }),
-      workflowsOf(Flow, { start: true }),
-      queueOf('mails', { add: true }),
+      entitiesOf(Desk, { messages: ['open'], allow: () => true }),
+      workflowsOf(Flow, { start: true, allow: () => true }),
+      queueOf('mails', { add: true, allow: () => true }),
     ]
     const { system, post, each } = await start(t, { admit: () => ({ id: 'ada' }), expose })
     const seen = []

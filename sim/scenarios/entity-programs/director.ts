@@ -69,7 +69,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const table = engine !== null &&
     node.others.length % 2 === 0 && { seeds: [], membership: withIdleLinks(engine.membership) }
   const expose = Object.values(PROTOCOLS).map((type) =>
-    entitiesOf(type, { messages: ['call', 'callNew', 'peek', 'view', 'online', 'rows'] }),
+    entitiesOf(type, { messages: ['call', 'callNew', 'peek', 'view', 'online', 'rows'], allow: () => true }),
   )
   const runtime = withChangingLoad(node)
   const log: LogSink = (level, path, message, error) => {

@@ -30,7 +30,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const system = await node.createSystem({
     membership: { minMembers: 1, foundAfterMs: 10 },
     admit: () => ({ id: 'shop' }),
-    expose: [queueOf('jobs', { add: true })],
+    expose: [queueOf('jobs', { add: true, allow: () => true })],
   })
   store(system, hasEngine ? { engine: node.outside(memoryEngine) } : { disk: node.disk })
   const ofServer = { groupConcurrency, keepMs: 86_400_000, backoff: { minMs: DELAY_MS, maxMs: DELAY_MS } }

@@ -61,6 +61,8 @@ export interface AnyActor {
   readonly isUnchecked?: boolean
   /** See `ActorInfo`. For the packages of Troupe. */
   readonly role?: string
+  /** The protocol whose rules apply to clients, in place of `id`; null for none. Set by `inFrontOf`. For the packages of Troupe. */
+  readonly protocol?: string | null
   /** Set by `threaded` and `inFrontOf`. For the packages of Troupe. */
   readonly threading?: Threading
 }

@@ -47,12 +47,23 @@ export function threadLoadOf(ref: AnyRef): Partial<ThreadLoad> {
 }
 
 export function threadingOf(target: AnyActor | AnyRef): Threading | undefined {
-  if ('setup' in target) return target.threading
-  return ((target as Partial<LocalRef<never>>).target as Partial<Cell> | undefined)?.actor?.threading
+  return definitionOf(target)?.threading
 }
 
-/** Makes a router copy payloads when they are sent, if all its targets do. */
+/** The protocol whose rules apply to the clients of an actor. @returns null if it is unknown, as for an actor of another node */
+export function protocolOf(target: AnyActor | AnyRef): string | null {
+  const definition = definitionOf(target)
+  return definition?.protocol === undefined ? (definition?.id ?? null) : definition.protocol
+}
+
+function definitionOf(target: AnyActor | AnyRef): AnyActor | undefined {
+  return 'setup' in target ? target : ((target as Partial<LocalRef<never>>).target as Partial<Cell> | undefined)?.actor
+}
+
+/** Gives a router what all its targets have in common: their protocol, and the copying of payloads when they are sent. */
 export function inFrontOf<A extends AnyActor>(targets: readonly (AnyActor | AnyRef)[], router: A): A {
+  const protocols = [...new Set(targets.map(protocolOf))]
+  const front = { ...router, protocol: protocols.length === 1 ? protocols[0] : null }
   const all = targets.map(threadingOf)
-  return all.length === 0 || all.includes(undefined) ? router : { ...router, threading: all[0]!.ofRouter }
+  return all.length === 0 || all.includes(undefined) ? front : { ...front, threading: all[0]!.ofRouter }
 }

@@ -18,7 +18,7 @@ async function cluster(size, { idleLinkMs = 2_000, seed = 1, admit = undefined, 
       const system = await node.createSystem({
         membership: { ...node.outside(memoryEngine).membership, idleLinkMs },
         log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(line)),
-        expose: [Sink],
+        expose: admit ? [] : [Sink],
         admit,
         ...(idleLinkMs < 1_000 && { heartbeatMs: 50 }),
       })

@@ -32,7 +32,7 @@ test("a member gets the causes of an entity's failure, also for the log of an HT
         membership: true,
         seeds: nodes.map((node) => node.system.address),
         admit: () => ({ id: 'ada' }),
-        expose: [entitiesOf(Till, { messages: ['charge', 'chargeAndRemind'] })],
+        expose: [entitiesOf(Till, { messages: ['charge', 'chargeAndRemind'], allow: () => true })],
         log: (_level, _path, line, error) => logged.push({ line, error }),
       })
       nodes.push({ system, logged, tills: entities(system, till, { shards: 1 }) })

@@ -32,7 +32,7 @@ async function setUp(options = {}) {
   let node = null
   world.add('a', async (machine) => {
     const log = (_level, _path, line, error) => logged.push(`${line}: ${error?.stack}`)
-    const expose = [...shop.expose, entitiesOf(protocol('late'), { messages: ['get'] })]
+    const expose = [...shop.expose, entitiesOf(protocol('late'), { messages: ['get'], allow: () => true })]
     const system = await machine.createSystem({ membership: { foundAfterMs: 100 }, admit, expose, log, ...options })
     node = { system, ...shop.join(system), handler: httpHandler(system, { origins: [APP] }) }
   })
@@ -226,7 +226,9 @@ test('a key with another payload gets 422 for a message, a start and a signal (I
 
 test('a refusal with Retry-After leaves its key free, also after a deferred reply, and any other one is repeated', async (t) => {
   const Order = protocol('order')
-  const { post, system } = await setUp({ expose: [entitiesOf(Order, { messages: ['pay', 'payLater'] })] })
+  const { post, system } = await setUp({
+    expose: [entitiesOf(Order, { messages: ['pay', 'payLater'], allow: () => true })],
+  })
   const order = entity(Order, (ctx) => {
     let calls = 0
     const errorOf = (fields) => Object.assign(new Error('busy'), fields)
@@ -255,7 +257,9 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
 
 slowTest('a key is free again only if its request changed nothing, and only then has Retry-After', async (t) => {
   const Till = protocol('till')
-  const { post, system, world, during, logged } = await setUp({ expose: [entitiesOf(Till, { messages: ['pay'] })] })
+  const { post, system, world, during, logged } = await setUp({
+    expose: [entitiesOf(Till, { messages: ['pay'], allow: () => true })],
+  })
   const busy = (fields = { retryable: true }) => Object.assign(new Error('busy'), fields)
   const gone = system.spawn(actor('gone', () => ({})))
   await during(system.stop(gone))
@@ -373,7 +377,7 @@ for (const owner of ['a', 'b']) {
       const seen = []
       const options = {
         admit: () => ({ id: 'ada' }),
-        expose: [entitiesOf(Till, { messages: ['pay'] })],
+        expose: [entitiesOf(Till, { messages: ['pay'], allow: () => true })],
         log: (...line) => seen.push(line),
       }
       for (const name of ['a', 'b'])
@@ -443,7 +447,11 @@ test('a read of a cache on another node leaves a key free, and hides no change',
   })
   const failures = []
   world.add('shop', async (node) => {
-    const options = { admit: () => ({ id: 'ada' }), expose: [entitiesOf(Till, { messages: ['pay'] })], log: false }
+    const options = {
+      admit: () => ({ id: 'ada' }),
+      expose: [entitiesOf(Till, { messages: ['pay'], allow: () => true })],
+      log: false,
+    }
     const system = await node.createSystem({ seeds: node.others, membership: true, ...options })
     const [prices, full, front] = await Promise.all([Prices, Full, Front].map((token) => system.find(token)))
     const till = entity(Till, (ctx) => ({
@@ -510,7 +518,7 @@ test('each unknown query parameter gets one warning, without its value', async (
 test('a schema that throws gives 500 with its cause in the log, and adds nothing', async (t) => {
   const validate = (isAsync) => (isAsync ? Promise.reject(new Error(SECRET)) : JSON.parse('{'))
   const { post, logged, shop, world } = await setUp({
-    expose: [queueOf('mails', { add: { '~standard': { version: 1, validate } } })],
+    expose: [queueOf('mails', { add: { '~standard': { version: 1, validate } }, allow: () => true })],
   })
   for (const isAsync of [true, false]) {
     const response = await post('queues/mails', isAsync)
@@ -859,7 +867,9 @@ test('the subscriptions of a shared response wait for the rate limit', async (t)
 slowTest(
   'a producer sets the options that the rules list, adds a batch, and gets the results of its own jobs',
   async (t) => {
-    const expose = [queueOf('sums', { add: true, options: ['delayMs', 'at', 'group'], result: true })]
+    const expose = [
+      queueOf('sums', { add: true, options: ['delayMs', 'at', 'group'], result: true, allow: () => true }),
+    ]
     const { post, get, system, during, handler } = await setUp({ expose })
     const sums = queue(system, 'sums', { shards: 1, keepMs: 600_000, attempts: 1 })
     sums.work(([a, b]) => (b === null ? Promise.reject(new Error(SECRET)) : a + b))
@@ -1098,7 +1108,7 @@ slowTest('the typed client accepts options that ask for nothing', async (t) => {
 
 slowTest('a caller has at most 256 waits for the jobs of a queue, and gets no reason of a cancellation', async (t) => {
   const { post, get, send, system, during, world } = await setUp({
-    expose: [queueOf('sums', { add: true, result: true })],
+    expose: [queueOf('sums', { add: true, result: true, allow: () => true })],
   })
   const sums = queue(system, 'sums', { shards: 1, keepMs: 600_000 })
   const { id, key } = (await post('queues/sums', 1)).body
@@ -1140,7 +1150,7 @@ test('an EventSource gets a delay instead of a transient status, after which it 
 })
 
 test('a full queue gets 503 with Retry-After', async (t) => {
-  const { post, system } = await setUp({ expose: [queueOf('idle', { add: true })] })
+  const { post, system } = await setUp({ expose: [queueOf('idle', { add: true, allow: () => true })] })
   queue(system, 'idle', { shards: 1, maxPartitionJobs: 1 })
   for (let i = 0; i < 8; i++) t.is((await post('queues/idle', i)).status, 201)
   const response = await post('queues/idle', 8)

@@ -20,7 +20,10 @@ const page = readFileSync(process.env.PAGE!)
 const system = await startServer({
   server: createServer((_, response) => response.setHeader('content-type', 'text/html').end(page)),
   admit: () => ({ id: 'ada' }),
-  expose: [entitiesOf(Counter, { messages: ['count', 'jobs'] }), queueOf('work', { add: true })],
+  expose: [
+    entitiesOf(Counter, { messages: ['count', 'jobs'], allow: () => true }),
+    queueOf('work', { add: true, allow: () => true }),
+  ],
 })
 const counters = entities(system, counter, { shards: 2 })
 // An attempt may be repeated after a kill. The id of the job hides that, but not a job that was added twice.

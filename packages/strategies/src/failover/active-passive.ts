@@ -13,7 +13,7 @@ import {
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
-import { relay } from '@troupe/core/hooks/internal'
+import { inFrontOf, relay } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
 import { type AnyProtocol, refuse } from '../relay.ts'
 
@@ -70,7 +70,7 @@ export function activePassive(options: ActivePassiveOptions<AnyProtocol>): Actor
   const required = { lease: is.object, owner: is.string, service: is.function }
   requireOptions('activePassive', options, required, { ttlMs: is.number(3) })
   const token: Protocol<Inner> = { id: 'candidate' }
-  return actor(
+  const definition = actor(
     token,
     (ctx) => {
       const candidate = new Candidate(ctx, options)
@@ -81,6 +81,8 @@ export function activePassive(options: ActivePassiveOptions<AnyProtocol>): Actor
     },
     { supervise: alwaysResume },
   )
+  // The service exists only while the candidate is active.
+  return inFrontOf([], definition)
 }
 
 /** Allows for the loss of two renewals in a row, and for a garbage collection of a second. */

@@ -1,5 +1,5 @@
 // [slow]
-import { actor, protocol } from '@troupe/core'
+import { actor, exposed, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
@@ -42,11 +42,11 @@ function withNodeDown(isCutOff, parts = {}) {
 }
 
 slowTest('real clients reach what a node exposes, and nothing else', async (t) => {
-  const exposed = await explore(knocking({ realClients: true }, { expose: [Door] }), { seeds: 2 })
+  const listed = await explore(knocking({ realClients: true }, { expose: [Door] }), { seeds: 2 })
   const hidden = await explore(knocking({ realClients: true }), { seeds: 2 })
   const nodes = await explore(knocking(), { seeds: 2 })
 
-  t.deepEqual([exposed.passed, hidden.passed, nodes.passed], [2, 0, 2])
+  t.deepEqual([listed.passed, hidden.passed, nodes.passed], [2, 0, 2])
   t.throws(() => assertNoViolations(hidden), {
     code: 'NOTHING_TESTED',
     message: /no client got an answer in 12 of 12 seeds \(0, 1, .*the first error was: .*door/,
@@ -67,7 +67,8 @@ slowTest('real clients take the options of a page', async (t) => {
 slowTest('each real client can be another caller', async (t) => {
   const callers = new Set()
   const admit = ({ token }) => callers.add(token) && { id: token }
-  const scenario = knocking({ realClients: (name) => ({ token: `token of ${name}` }) }, { expose: [Door], admit })
+  const expose = [exposed(Door, { messages: ['knock'] })]
+  const scenario = knocking({ realClients: (name) => ({ token: `token of ${name}` }) }, { expose, admit })
 
   assertNoViolations(await explore(scenario, { seeds: 1 }))
 

@@ -27,7 +27,10 @@ export interface QueueRules<T> {
   readonly options?: readonly JobOption[]
   /** HTTP clients may wait for the results of their own jobs. The queue needs `keepMs`. Default false. */
   readonly result?: boolean
-  /** Decides on each job, and on each request for a result. Any result but `true` rejects it. Requires `admit`. Default: all callers are allowed. */
+  /**
+   * Decides on each job, and on each request for a result. Any result but `true` rejects it. Required with `admit`, and refused
+   * without it. `() => true` lets all callers add jobs.
+   */
   readonly allow?: (caller: Caller) => boolean | Promise<boolean>
 }
 

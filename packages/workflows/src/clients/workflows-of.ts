@@ -40,7 +40,10 @@ export interface WorkflowRules<P extends WorkflowShape> {
   readonly read?: boolean
   /** Clients may cancel runs. */
   readonly cancel?: boolean
-  /** Decides on each request, and on each value for a follower. Requires `admit`. Default: all callers may use all runs. */
+  /**
+   * Decides on each request, and on each value for a follower. Required with `admit`, and refused without it. `() => true` shares
+   * all runs with all callers.
+   */
   readonly allow?: (
     caller: Caller,
     id: string,

@@ -1,8 +1,8 @@
 import type { Caller } from '../../actor/ask/caller.ts'
-import { Cell } from '../../actor/cell/cell.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import { promiseOf } from '../../actor/cell/promise-of.ts'
 import type { ActorRef } from '../../actor/ref.ts'
+import { protocolOf } from '../../actor/threading.ts'
 import { describe, TroupeError } from '../../errors.ts'
 import type { Rules, Schema, Validated } from './exposure.ts'
 
@@ -54,8 +54,11 @@ const ALLOWED: Verdict = { payload: undefined }
 const MAX_ISSUES = 3
 const MAX_ISSUE_LENGTH = 200
 
-/** The rules for entities that `expose` does not list. */
+/** The rules for all that `expose` does not list, on a node with `admit`. */
 const CLOSED: Rules = { messages: new Map(), allow: undefined }
+
+/** A producer gives its ref to its consumer, which may run in a client. The producer checks who confirms. */
+const OF_PRODUCER: Rules = { messages: new Map([['$confirmed', null]]), allow: undefined }
 
 /** Applies the rules of `expose` to the messages of clients. */
 export class Access {
@@ -138,15 +141,16 @@ export class Access {
     return rules && permission(rules, caller, relay.unpack(name, payload) as Call)
   }
 
-  /** An actor with several exposed protocols accepts the messages of each. @returns null if it has no rules */
+  /** An actor with several exposed protocols accepts the messages of each. @returns null if it accepts all, which needs a node without `admit` */
   #rulesOf(target: LocalTarget, relay: Relay | null, name: string): Rules | null {
     if (relay !== null && this.#hasCallers) return this.#rules.get(relay.id) ?? CLOSED
     if (relay !== null && this.#rules.has(relay.id)) return this.#rules.get(relay.id) ?? null
     // An entity whose type has no `entitiesOf` is an actor like any other.
-    const own = relay?.protocol ?? (target instanceof Cell ? target.actor.id : undefined)
-    const ids = [...this.#protocolsOf(target.ref), ...(own === undefined ? [] : [own])]
+    const own = relay?.protocol ?? protocolOf(target.ref)
+    const ids = [...this.#protocolsOf(target.ref), ...(own === null ? [] : [own])]
     const all = ids.flatMap((id) => this.#rules.get(id) ?? [])
-    return all.find(({ messages }) => messages.has(name)) ?? all[0] ?? null
+    if (this.#hasCallers && own?.startsWith('troupe.producer.')) all.push(OF_PRODUCER)
+    return all.find(({ messages }) => messages.has(name)) ?? all[0] ?? (this.#hasCallers ? CLOSED : null)
   }
 }
 
@@ -172,8 +176,10 @@ function permission({ allow }: Rules, caller: Caller | null, { name, key }: Call
   return () => after(key === undefined ? allow(caller!, name) : allow(caller!, key, name), verdictOf)
 }
 
-function unlisted({ facade }: Rules, name: string): Verdict {
-  return denied(`${describe(name)} is not listed in ${facade?.definedBy ?? '"messages"'} of the server's "expose"`)
+function unlisted(rules: Rules, name: string): Verdict {
+  const why = `${describe(name)} is not listed in ${rules.facade?.definedBy ?? '"messages"'} of the server's "expose"`
+  const wayOut = 'no rule applies to this receiver; expose its protocol, or register it under an exposed one'
+  return denied(rules === CLOSED ? `${why}: ${wayOut}` : why)
 }
 
 function denied(why: string): Verdict {

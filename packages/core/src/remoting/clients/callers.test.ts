@@ -9,6 +9,9 @@ import { eventsOf, World } from '../../testing/network/world.ts'
 const SECRET = 'a secret of all the nodes'
 const Desk = protocol('desk')
 
+const MESSAGES = ['who', 'say', 'secret', 'open', 'late', 'own', 'send', 'task', 'slow', 'now']
+const expose = [exposed(Desk, { messages: MESSAGES })]
+
 /** Admits each token as the id of a caller. */
 const byToken = ({ token }) => (token === undefined ? null : { id: token })
 
@@ -33,7 +36,7 @@ async function setUp(t, options = {}, definitionOf = desk) {
   const seen = []
   const log = []
   const write = (_level, _path, line) => void log.push(line)
-  const server = await world.node('server', { admit: byToken, expose: [Desk], log: write, ...options })
+  const server = await world.node('server', { admit: byToken, expose, log: write, ...options })
   const ref = server.system.spawn(definitionOf(seen))
   server.system.register(Desk, ref)
   let count = 0
@@ -214,7 +217,7 @@ test('a client cannot name a caller, neither on the wire nor through an actor th
   await (await visit('eve')).ask('send', ['unhandled', forged])
 
   for (const admit of [byToken, undefined]) {
-    const node = await world.node(`node-${admit?.name}`, { admit, expose: [Desk] })
+    const node = await world.node(`node-${admit?.name}`, { admit, expose: admit ? expose : [Desk] })
     const ref = node.system.spawn(desk(seen))
     node.system.register(Desk, ref)
     const raw = await world.raw(`raw-${admit?.name}`)
@@ -319,6 +322,17 @@ test('exposed lists messages and decides by caller, also for other actors of the
   t.deepEqual(seen, ['who ada', 'say ada', 'who bob'])
 })
 
+test('with admit, an actor without a rule accepts nothing until it is registered under an exposed protocol', async (t) => {
+  const { world, server, seen, visit } = await setUp(t, {}, () => actor(Desk, () => ({ who: () => other })))
+  const other = server.system.spawn({ ...desk(seen), id: 'other' })
+  const given = await (await visit('ada')).ask('who')
+  given.tell('say')
+  await t.throwsAsync(world.during(given.ask('say')), { message: /no rule applies .* register it/ })
+  t.deepEqual(seen, [])
+  server.system.register(Desk, other)
+  t.deepEqual(await world.during(given.ask('say', 1)), ['ada', 1])
+})
+
 test('a slow allow keeps the order of its client, and delays no other client', async (t) => {
   const allow = ({ id }, message) =>
     id === 'ada' && message === 'say' ? new Promise((resolve) => server.system.after(1_000, () => resolve(true))) : true
@@ -371,6 +385,7 @@ test('createSystem rejects rules that would leave something open', async (t) => 
     [{ expose: [exposed(Desk, { messages: { who: undefined } })] }, /"who" is not valid/],
     [{ expose: [exposed(Desk, { messages: new Set(['who']) })] }, /"messages" must be/],
     [{ expose: [exposed(Desk, { messages: ['who'] }), Desk] }, /one entry for each protocol/],
+    [{ admit: byToken, expose: [Desk] }, /listed messages if "admit" is set: exposed\(/],
     [{ clientRate: { perSecond: 10 } }, /"burst"/],
     [{ token: 'ada' }, /role: 'client'/],
   ]

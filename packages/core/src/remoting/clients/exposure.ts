@@ -34,11 +34,14 @@ export interface ExposeOptions<P, Subject extends readonly unknown[] = [message:
   readonly messages:
     | readonly MessageName<P>[]
     | { readonly [K in MessageName<P>]?: true | Schema<OrVoid<Payload<P, K>[0]>> }
-  /** Decides on each message. Any result but `true` rejects it. Requires `admit`. Default: all callers are allowed. */
+  /**
+   * Decides on each message. Any result but `true` rejects it. Requires `admit`, with which entities must have it: `() => true`
+   * shares all keys with all callers. Default for actors: all callers are allowed.
+   */
   readonly allow?: (caller: Caller, ...subject: Subject) => boolean | Promise<boolean>
 }
 
-/** An entry of `expose`: a protocol, or the result of `exposed` or `entitiesOf`. */
+/** An entry of `expose`: the result of `exposed` or `entitiesOf`, or a protocol on a node without `admit`. */
 export interface Exposure {
   readonly id: string
   /** The {@link ExposeOptions}, which `createSystem` checks. Without them, clients may send all messages. @internal */
@@ -102,8 +105,8 @@ export interface FacadeView {
 }
 
 /**
- * Restricts what clients may send to the actors of a protocol: `expose: [exposed(Lobby, { messages: ['rooms'] })]`. The rules hold
- * for actors that are registered under the protocol, or defined with it.
+ * Lists what clients may send to the actors of a protocol: `expose: [exposed(Lobby, { messages: ['rooms'] })]`. The rules hold
+ * for actors that are registered under the protocol, or defined with it. With `admit`, an actor without rules accepts nothing.
  */
 export function exposed<P>(protocol: Protocol<P>, rules: ExposeOptions<NoInfer<P>>): Exposure {
   return { id: idOf('exposed', protocol), rules: rules ?? {} }
@@ -124,14 +127,20 @@ export interface Rules {
 export function rulesOf(expose: readonly Exposure[], hasAdmit: boolean): ReadonlyMap<string, Rules | null> {
   const all = new Map<string, Rules | null>()
   for (const { id, rules, isKeyed = false, facade } of expose) {
-    if (rules === undefined && isKeyed && hasAdmit) {
-      const expected = 'restricted to listed messages if "admit" is set: entitiesOf(Room, { messages: [...] })'
+    if (rules === undefined && hasAdmit) {
+      const rule = isKeyed ? 'entitiesOf(Room, { messages: [...], allow })' : 'exposed(Lobby, { messages: [...] })'
+      const expected = `restricted to listed messages if "admit" is set: ${rule}`
       throw new InvalidOptionError('createSystem', 'expose', expected, id)
     }
     if (all.has(id) && (rules !== undefined || all.get(id) !== null))
       throw new InvalidOptionError('createSystem', 'expose', 'a list with one entry for each protocol', id)
     const where = facade?.definedBy ?? (isKeyed ? 'entitiesOf' : 'exposed')
     all.set(id, rules === undefined ? null : { ...checked(where, rules, hasAdmit), facade })
+    if (isKeyed && hasAdmit && all.get(id)!.allow === undefined) {
+      const example = where === 'queueOf' ? '(caller) => caller.id === "billing"' : '(caller, key) => key === caller.id'
+      const expected = `set for "${id}" if "admit" is set: ${example}, or () => true to share it with all callers`
+      throw new InvalidOptionError(where, 'allow', expected, undefined)
+    }
   }
   return all
 }

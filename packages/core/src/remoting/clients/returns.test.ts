@@ -1,5 +1,5 @@
 // Tests of clients that return after they, or their server, were marked as down.
-import { actor, protocol } from '@troupe/core'
+import { actor, exposed, protocol } from '@troupe/core'
 import { consumer, producer } from '@troupe/core/cluster'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
@@ -11,13 +11,15 @@ const GRACE_MS = 3_000
 /** A token is `caller/session`. */
 const bySession = ({ token }) => (token ? { id: token.split('/')[0], session: token.split('/')[1] } : null)
 
+const expose = [exposed(Desk, { messages: ['who', 'keep', 'lend'] })]
+
 async function setUp(t, kind, { server: serverOptions, ...options } = {}) {
   const world = new World()
   t.teardown(() => world.stop())
   /** The refs that clients have sent. */
   const kept = []
   const serve = async (name) => {
-    const node = await world.node(name, { admit: bySession, expose: [Desk], clientGraceMs: GRACE_MS, ...serverOptions })
+    const node = await world.node(name, { admit: bySession, expose, clientGraceMs: GRACE_MS, ...serverOptions })
     const desk = actor(Desk, (ctx) => ({
       who: () => ctx.caller.id,
       keep: (ref) => kept[kept.push(ref) - 1],

@@ -15,7 +15,7 @@ export function entitiesOf<P>(
   rules: ExposeOptions<NoInfer<P>, [key: string, message: MessageName<NoInfer<P>>]>,
 ): Protocol<EntityGate>
 /**
- * Lets clients reach every entity of a protocol by its key: `createSystem({ expose: [entitiesOf(Board)] })`.
+ * Lets the clients of a node without `admit` reach every entity of a protocol: `createSystem({ expose: [entitiesOf(Board)] })`.
  *
  * @param protocol the protocol of the entities, or `{ id: name }` if they have their own `name`
  */

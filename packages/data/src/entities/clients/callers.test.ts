@@ -42,7 +42,10 @@ async function setUp({ nodes, system, ...rules } = {}) {
     }
   }
   const hidden = () => ({ say: () => started.push('hidden') })
-  const expose = [entitiesOf(Room, { messages: MESSAGES, ...rules }), Desk]
+  const expose = [
+    entitiesOf(Room, { messages: MESSAGES, allow: () => true, ...rules }),
+    exposed(Desk, { messages: [] }),
+  ]
   const cluster = await EntityCluster.start({ room, hidden }, { nodes, system: { admit, expose, ...system } })
   const visit = async (id, token = id) => {
     const system = await cluster.page(`page-${id}`, { token })
@@ -145,10 +148,12 @@ test('the rules hold for the refs that a client is given, and a type without rul
   t.deepEqual([started, await cluster.ask('tea', 'lines')], [['tea'], [['ada', 'x']]])
 })
 
-test('a listed message cannot be an alarm, and with admit the messages must be listed', async (t) => {
+test('a listed message cannot be an alarm, and with admit a rule needs messages and allow', async (t) => {
   const { cluster } = await setUp()
   t.regex((await cluster.ask('tea', 'remind', 'say')).message, /a message that "expose" does not list/)
   await t.throwsAsync(createSystem({ name: 'a', admit, expose: [entitiesOf(Room)] }), { message: /listed messages/ })
+  const expose = [entitiesOf(Room, { messages: ['say'] })]
+  await t.throwsAsync(createSystem({ name: 'a', admit, expose }), { message: /"allow" must be set .* \(\) => true/ })
 })
 
 /** Clients connect to a node that runs no entities, and only that node has `expose`. */
@@ -186,7 +191,7 @@ async function setUpAlarms(options) {
 
 test('a client reaches no job and no $ handler that another node lists, and no listed message becomes an alarm', async (t) => {
   const messages = ['refs', 'pass', 'work', 'due', '$due']
-  const { errorOf, send } = await setUpAlarms({ admit, expose: [entitiesOf(Room, { messages })] })
+  const { errorOf, send } = await setUpAlarms({ admit, expose: [entitiesOf(Room, { messages, allow: () => true })] })
   for (const name of ['work', '$due']) t.deepEqual(await send(name), ['rejected'])
   for (const alarm of [['work'], ['due'], ['alarm', { attempts: 1, onGiveUp: 'due' }]])
     t.regex(await errorOf(...alarm), /a message that "expose" does not list/)
@@ -291,7 +296,7 @@ test('a caller that keeps following a message that writes restarts the entity an
       work: job(() => new Promise(() => attempts++)),
     }
   }
-  const system = { admit, expose: [entitiesOf(Room, { messages: ['add'] })] }
+  const system = { admit, expose: [entitiesOf(Room, { messages: ['add'], allow: () => true })] }
   const cluster = await EntityCluster.start({ room }, { system })
   await cluster.ask('tea', 'start')
   const ref = entities(await cluster.page('page', { token: 'eve' }), Room).get('tea')
@@ -306,7 +311,7 @@ test('a caller that follows a message that writes after an await causes no endle
     ctx.task(() => new Promise(() => {}))
     return { say: async () => void lines.append(await ctx.sleep(10)), count: () => lines.append() - 1 }
   }
-  const system = { admit, expose: [entitiesOf(Room, { messages: ['say'] })] }
+  const system = { admit, expose: [entitiesOf(Room, { messages: ['say'], allow: () => true })] }
   const cluster = await EntityCluster.start({ room }, { system })
   const errors = []
   const ref = entities(await cluster.page('page', { token: 'eve' }), Room).get('tea')
@@ -372,8 +377,9 @@ test('a repeated request stays unknown if its client is refused before the secon
 })
 
 test('balancers, their nodes and pools pass the caller on', async (t) => {
-  const rules = { messages: ['all', 'say'] }
-  const { cluster, visit } = await setUp({ system: { expose: [exposed(Desk, rules)] } })
+  const Lobby = protocol('lobby')
+  const expose = [exposed(Lobby, { messages: ['all'] }), exposed(Desk, { messages: ['say'] })]
+  const { cluster, visit } = await setUp({ system: { expose } })
   const { system } = cluster
   // A balancer drops an entity that has no state.
   await cluster.ask('tea', 'open')
@@ -385,8 +391,10 @@ test('balancers, their nodes and pools pass the caller on', async (t) => {
     pool(worker, { size: 2, strategy: new RoundRobin() }),
     pool(worker, { size: 2, strategy: new LeastConnections() }),
   ].map((definition) => system.spawn(definition))
-  system.register(Desk, system.spawn(actor(Desk, () => ({ all: () => fronts }))))
-  const desk = await cluster.during((await visit('ada')).system.find(Desk))
+  // The rules of an entity do not pass to a router.
+  system.register(Desk, fronts[1])
+  system.register(Lobby, system.spawn(actor(Lobby, () => ({ all: () => fronts }))))
+  const desk = await cluster.during((await visit('ada')).system.find(Lobby))
   for (const front of await cluster.during(desk.ask('all'))) {
     front.tell('say')
     await cluster.during(front.ask('say'))

@@ -1,6 +1,6 @@
 // [slow]
 // Tests of the option `clientErrors`, with entities and actors on other nodes than the client's server.
-import { actor, protocol, relayed } from '@troupe/core'
+import { actor, exposed, protocol, relayed } from '@troupe/core'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
@@ -39,7 +39,10 @@ const desk = actor(Desk, (ctx) => ({
 
 async function setUp(options) {
   const messages = ['leak', 'refuse', 'later', 'forward', 'relay', 'repeat', 'uncaught']
-  const expose = [entitiesOf(Vault, { messages }), Desk]
+  const expose = [
+    entitiesOf(Vault, { messages, allow: () => true }),
+    exposed(Desk, { messages: ['leak', 'refuse', 'relay'] }),
+  ]
   const system = { admit: () => ({ id: 'ada' }), expose, ...options }
   const cluster = await EntityCluster.start({ vault }, { nodes: ['a', 'b'], system })
   const logged = cluster.log

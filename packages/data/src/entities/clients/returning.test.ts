@@ -30,7 +30,7 @@ async function setUp(t, create, token = 'ada') {
   const deploy = async (options = {}) => {
     if (server !== null) await done(server.stop())
     const admit = ({ token }) => (token ? { id: token } : null)
-    const expose = [entitiesOf(Room, { messages: ['say', 'lines', 'online'] })]
+    const expose = [entitiesOf(Room, { messages: ['say', 'lines', 'online'], allow: () => true })]
     server = await createSystem({ ...common('server'), membership: true, admit, expose, ...options })
     return entities(server, room, { shards: 1 }).get('tea')
   }

@@ -60,7 +60,7 @@ async function setUp({ nodes, allow, system, hears = true, ...options } = {}) {
       }),
     }
   }
-  const expose = [entitiesOf(Room, { messages: MESSAGES, ...(allow && { allow }) })]
+  const expose = [entitiesOf(Room, { messages: MESSAGES, allow: allow ?? (() => true) })]
   const admit = ({ token }) => (token === undefined ? null : { id: token })
   const cluster = await EntityCluster.start({ room }, { nodes, system: { admit, expose, ...system }, ...options })
   const visit = async (id, options = {}, node = undefined) => {

@@ -75,8 +75,8 @@ export function group(targets: GroupTargets<AnyProtocol>, options: RouterOptions
     },
     { supervise: alwaysResume },
   )
-  const refs = 'follow' in targets ? [] : targets.map((target) => asTarget(target).ref)
-  return withRole('group', asRouter(inFrontOf(refs, definition)))
+  const refs = 'follow' in targets ? null : targets.map((target) => asTarget(target).ref)
+  return withRole('group', asRouter(refs === null ? definition : inFrontOf(refs, definition)))
 }
 
 /** @returns the protocol to follow, or null */
