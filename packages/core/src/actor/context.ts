@@ -45,6 +45,8 @@ export interface AnyActor {
   readonly options?: AnyActorOptions
   /** The path of an actor that users know by another name than its place, such as an entity. For the packages of Troupe. */
   pathOf?(args: never): string
+  /** Each handler may await, as those behind the one handler of an entity's actor do. For the packages of Troupe. */
+  readonly isFollowed?: boolean
   /** Set by `urgent`. For the packages of Troupe. */
   readonly isUrgent?: boolean
   /** Set by `asRouter`. For the packages of Troupe. */

@@ -655,7 +655,8 @@ test('ctx.ask after an await does not get the deadline of another pending handle
   const answers = Promise.all([ref.ask('hurry', undefined, { timeoutMs: 100 }), ref.ask('peek')])
   await runtime.advance(100)
 
-  t.is((await answers)[1], 5_000)
+  // A page cannot tell the handlers apart, so the ask has its own timeout there.
+  t.is((await answers)[1], isPage() ? 5_000 : 4_990)
 })
 
 test('a child restarts while its failed parent waits for a handler that asks this child', async (t) => {

@@ -18,6 +18,7 @@ interface Hooks {
 
 interface Storage {
   run<T>(store: unknown, task: () => T): T
+  enterWith(store: unknown): void
   getStore(): unknown
   disable(): void
 }
@@ -113,6 +114,31 @@ export class TaskContext {
   start<T>(work: () => Promise<T>): Promise<T> {
     if (this.#scheduler.detach === undefined) return this.run(work)
     return new Promise((resolve, reject) => this.defer(() => void (async () => work())().then(resolve, reject)))
+  }
+}
+
+/** A value that follows code through its awaits and into its callbacks. A host without `node:async_hooks` never has one. */
+export class ContextValue<V> {
+  readonly #storage = hooks && new hooks.AsyncLocalStorage()
+
+  get value(): V | undefined {
+    return this.#storage?.getStore() as V | undefined
+  }
+
+  /** An `enterWith` of the task does not reach the caller. That way takes 0.1 µs, and `AsyncLocalStorage.run` 0.4. */
+  run<T>(value: V, task: () => T): T {
+    const storage = this.#storage
+    if (storage === undefined) return task()
+    const { isChanged, isSuspended } = asyncContext
+    try {
+      if (isSuspended) return storage.run(value, task)
+      return runContained(() => {
+        storage.enterWith(value)
+        return task()
+      })
+    } finally {
+      asyncContext.isChanged = isChanged
+    }
   }
 }
 

@@ -166,6 +166,8 @@ export interface SpawnedActor {
   takeOrigin(ref: AnyRef): Origin | null
   /** The caller of the message that `ctx.forward` would pass on. */
   callerOf(ref: AnyRef): Caller | null
+  /** Whether the running code belongs to no handler of the actor, but to a task or a callback. */
+  isStray(ref: AnyRef): boolean
   /** Whether it, or an actor below it, has messages, a pending handler or asks; also a one-time timer below it. */
   isOccupied(ref: AnyRef): boolean
   /** Whether a value is the result of `ctx.after` or `ctx.every`. */
@@ -183,6 +185,7 @@ export interface SpawnedActor {
 export const spawnedActor: SpawnedActor = {
   takeOrigin: (ref) => cellOf(ref).takeOrigin(),
   callerOf: (ref) => callerOf(cellOf(ref).current),
+  isStray: (ref) => cellOf(ref).incarnation?.isStray === true,
   isOccupied: (ref) => isOccupied(cellOf(ref)),
   isTimer: (value) => value instanceof ActorTimer || value instanceof TimerKey,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,

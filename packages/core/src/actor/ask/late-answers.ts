@@ -18,7 +18,7 @@ interface Call<M> {
   readonly number: number
   /** No handler with a later turn can have made it. */
   readonly turn: number
-  /** Whether only one handler was pending. */
+  /** Whether it is known to come from the only pending handler. */
   readonly hasOneCandidate: boolean
   readonly apply: (message: M) => void
 }
@@ -63,13 +63,23 @@ export class LateAnswers<M extends EndedMessage> {
   /**
    * @param result what the handler has to return
    * @param turn that of the latest handler, or a later one
-   * @param pending the number of pending handlers, tasks and pipes
+   * @param hasOneCandidate whether it is known to come from the only pending handler
    */
-  add<R>(name: string, result: R, turn: number, pending: number, apply: (message: M) => void): R {
+  add<R>(name: string, result: R, turn: number, hasOneCandidate: boolean, apply: (message: M) => void): R {
     const calls = name === 'reply' ? this.#replies : this.#open
     if (calls === this.#open) this.#latestTurn = turn
-    calls.set(result, { name, number: ++this.#calls, turn, hasOneCandidate: pending === 1, apply })
+    calls.set(result, { name, number: ++this.#calls, turn, hasOneCandidate, apply })
     return result
+  }
+
+  /** Says that a call was not meant for a pending handler. One may still return it, but no answer waits for that, or fails with it. */
+  disown(result: unknown): void {
+    const call = this.#open.get(result)
+    if (call === undefined) return
+    this.#open.delete(result)
+    this.#replies.set(result, call)
+    this.#failHeld(call)
+    this.#release()
   }
 
   /** Applies the calls of a handler that has returned `value`. Takes `message.origin`, unless `value` is its answer now. */
@@ -93,39 +103,39 @@ export class LateAnswers<M extends EndedMessage> {
       for (const [result, call] of calls) {
         if (call.turn >= oldestPendingTurn) break
         calls.delete(result)
-        this.#unreturned(call)
+        this.#onUnreturned(this.#errorOf(call))
+        if (calls === this.#open) this.#failHeld(call)
       }
     }
-    const [oldest] = this.#open.values()
-    this.#release(oldest?.number ?? Number.POSITIVE_INFINITY)
+    this.#release()
   }
 
   /** The incarnation has ended. */
   abandon(): void {
     for (const { origin } of this.#held) origin.abandoned('stopped')
+    this.#held.clear()
   }
 
-  #release(oldestOpenCall: number): void {
+  #release(): void {
+    const [oldest] = this.#open.values()
     for (const held of this.#held) {
-      if (held.lastCall >= oldestOpenCall) return
+      if (oldest !== undefined && held.lastCall >= oldest.number) return
       this.#held.delete(held)
       answerWith(held.origin, held.value, this.#owner)
     }
   }
 
-  #unreturned({ name, number, turn }: Call<M>): void {
-    const error = new NoMessageError(
-      this.#owner.path,
-      `ctx.${name}`,
-      'after an await, return its result from the handler',
-    )
-    this.#onUnreturned(error)
-    if (name === 'reply') return
+  /** Fails the requests that a call may have been meant for. */
+  #failHeld(call: Call<M>): void {
     for (const held of this.#held) {
-      if (held.turn > turn || held.lastCall < number) continue
+      if (held.turn > call.turn || held.lastCall < call.number) continue
       this.#held.delete(held)
-      held.origin.fail(error, 'handler')
+      held.origin.fail(this.#errorOf(call), 'handler')
     }
+  }
+
+  #errorOf({ name }: Call<M>): Error {
+    return new NoMessageError(this.#owner.path, `ctx.${name}`, 'after an await, return its result from the handler')
   }
 }
 

@@ -145,4 +145,8 @@ export class PipeResult extends OwnMessage {
     super(message, scope)
     this.request = request
   }
+
+  get caller(): Caller | null {
+    return this.request.caller ?? null
+  }
 }

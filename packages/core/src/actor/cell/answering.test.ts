@@ -1,6 +1,6 @@
 import test from 'ava'
 import { bounded } from '../../mailbox/bounded.ts'
-import { timePasses, world } from '../../testing/world.ts'
+import { nodeTest, timePasses, world } from '../../testing/world.ts'
 import { actor } from '../actor.ts'
 
 const endOf = (ask) => ask.catch((error) => `${error.outcome}: ${error.cause?.causeCode ?? error.cause?.message}`)
@@ -122,6 +122,66 @@ test('work that outlives its handler cannot answer the next request (law 29)', a
   const ends = [endOf(ref.ask('statement', { user: 'a', ms: 25 })), endOf(ref.ask('statement', { user: 'b', ms: 10 }))]
   await runtime.advance(100)
   t.deepEqual(await Promise.all(ends), ['too slow', 'statement of b'])
+})
+
+nodeTest('a callback of an earlier request costs the only pending handler nothing (law 29)', async (t) => {
+  const echo = actor('echo', () => ({ get: () => 'echo' }))
+  const calls = [(ctx) => ctx.forward(ctx.spawn(echo)), (ctx) => ctx.stash(), (ctx) => ctx.replyError(new Error('no'))]
+  for (const [call, result] of calls.flatMap((call) => ['own', undefined].map((result) => [call, result]))) {
+    const { runtime, system, lines } = await world()
+    const setup = (ctx) => ({
+      leave: () => void timePasses(runtime, 10).then(() => call(ctx)),
+      async get() {
+        await timePasses(runtime, 20)
+        return result
+      },
+    })
+    const ref = system.spawn(actor('desk', setup))
+    ref.tell('leave')
+    const end = endOf(ref.ask('get'))
+    await runtime.advance(100)
+    t.is(await end, result)
+    t.regex(lines.join(), /error .*return its result/)
+  }
+})
+
+test('the callback of a shared connection refuses the request that waits for it, also without returning that', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => {
+    const callbacks = []
+    void timePasses(runtime, 10).then(() => callbacks.shift()())
+    return {
+      async check() {
+        const { promise, resolve } = Promise.withResolvers()
+        callbacks.push(() => resolve(void ctx.replyError(new Error('revoked'))))
+        await promise
+        return 'allowed'
+      },
+    }
+  }
+  const end = endOf(system.spawn(actor('gate', setup)).ask('check'))
+  await runtime.advance(100)
+  t.is(await end, 'failed: NO_MESSAGE')
+})
+
+nodeTest('an abort reaches a ctx.ask after an await, also with interleave and beside a task (law 13)', async (t) => {
+  const { runtime, system } = await world()
+  const printed = []
+  const press = system.spawn(actor('press', (ctx) => ({ rest: () => ctx.sleep(100), print: (n) => printed.push(n) })))
+  const setup = (ctx) => {
+    ctx.task(() => timePasses(runtime, 1_000))
+    return { order: (n) => timePasses(runtime, 5).then(() => ctx.ask(press, 'print', n)) }
+  }
+  const ref = system.spawn(actor('station', setup, { interleave: ['order'] }))
+  const caller = new AbortController()
+  press.tell('rest')
+  for (const n of [1, 2, 3, 4]) void endOf(ref.ask('order', n, n % 2 === 1 ? { signal: caller.signal } : {}))
+  await runtime.advance(10)
+
+  caller.abort()
+  await runtime.advance(200)
+
+  t.deepEqual(printed, [2, 4])
 })
 
 test('the only pending handler need not return its forward, if it has no result', async (t) => {

@@ -185,8 +185,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.origin = origin
     let result: unknown
     try {
-      result =
-        name === this.firstName ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
+      const isCached = name === this.firstName && origin.caller == null
+      result = isCached ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
     } catch (thrown) {
       turnFailed(this, origin, this.takeOrigin(), toError(thrown), dispatcher.head)
       return
@@ -379,15 +379,15 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return ending === null ? null : ending.limit
   }
 
-  /** Calls `ask` so that it ends with this actor. @param isOfPending whether it inherits the deadline of the pending handler */
-  asking<T>(ask: () => T, isOfPending = true): T {
+  /** Calls `ask` so that it ends with this actor. @param request the message whose deadline and abort it inherits after an await */
+  asking<T>(ask: () => T, request: Head | null): T {
     const { dispatcher } = this
     const { running, head } = dispatcher
     if (running === this && (!this.busy || this.waiting!.interleaving)) return ask()
     // Outside of a turn, the dispatcher's cached time may be old.
     if (running === null) dispatcher.startLazyTimeouts()
     dispatcher.running = this
-    dispatcher.head = this.busy && isOfPending ? this.pendingHead : undefined
+    dispatcher.head = request ?? undefined
     try {
       const slots = this.waiting?.slots
       return slots != null && currentScope() === undefined ? slots.asking(ask) : ask()

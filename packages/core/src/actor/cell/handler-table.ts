@@ -2,6 +2,7 @@
 import { CHILD_FAILED } from '../protocol.ts'
 import type { Cell } from './cell.ts'
 import type { Handler } from './waiting.ts'
+import { followHandler, followsHandler, followsMessage } from './work.ts'
 
 export type HandlerTable = Record<string, ((...args: readonly unknown[]) => unknown) | undefined>
 
@@ -27,7 +28,8 @@ let lastPlainName = NO_NAME
 /** Calls the handler of a message. The cell's fast path calls its `firstHandler` directly. */
 export function callHandler(cell: Cell, name: string, payload: unknown): unknown {
   const { handlers, waiting } = cell
-  if (waiting !== null) {
+  const isFollowed = followsMessage(cell) || waiting?.interleaving === true
+  if (waiting !== null && !isFollowed) {
     const { otherHandlers } = waiting
     for (let i = 0; i < otherHandlers.length; i += 2) {
       if (otherHandlers[i] !== name) continue
@@ -42,18 +44,27 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
       return handler.call(handlers, payload)
     }
   }
-  // This handler is not cached, because only the runtime may call it.
-  if (name === CHILD_FAILED && cell.origin?.own === true) return handlers[name]?.(payload)
   const handler = handlers[name]
+  // This handler is not cached, because only the runtime may call it.
+  if (name === CHILD_FAILED && cell.origin?.own === true) return handler && callFollowed(cell, handler, payload)
   if (typeof handler === 'function' && (name === lastPlainName || isMessage(name, handler))) {
+    if (isFollowed || followsHandler(cell, name, handler)) return callFollowed(cell, handler, payload)
     cache(cell, name, handler)
     return handler.call(handlers, payload)
   }
-  if (handlers.unhandled !== undefined) return handlers.unhandled(name, payload)
+  const { unhandled } = handlers
+  if (unhandled !== undefined) {
+    if (isFollowed || followsHandler(cell, 'unhandled', unhandled)) return callFollowed(cell, unhandled, name, payload)
+    return unhandled.call(handlers, name, payload)
+  }
   const origin = cell.takeOrigin()
   origin?.markHandlerMissing?.()
   cell.undelivered('unhandled', origin ?? name, payload)
   return undefined
+}
+
+function callFollowed(cell: Cell, handler: NonNullable<HandlerTable[string]>, ...args: readonly unknown[]): unknown {
+  return followHandler(cell, () => handler.call(cell.handlers, ...args))
 }
 
 function cache(cell: Cell, name: string, handler: Handler): void {

@@ -8,7 +8,7 @@ import { abortable, sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf } from '../ask/caller.ts'
 import { type LateAnswers, lateReply } from '../ask/late-answers.ts'
-import { type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
+import { type Head, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
 import { asDeclined } from '../ask/replied.ts'
 import type { AnyActor, Context, FindOptions } from '../context.ts'
 import type { Logger } from '../logger.ts'
@@ -27,6 +27,7 @@ import { enqueueOwn } from './offers.ts'
 import { isBuiltIn, markHandledBy } from './refusals.ts'
 import { type CleanUp, CleanUps, OwedReply, Resources } from './resources.ts'
 import { checkRoomInStash, forgetCurrent, stash, unstash } from './stash.ts'
+import { follow, type Work, workOf } from './work.ts'
 
 /** An untyped protocol: `actor()` has already checked the user's types. */
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -76,30 +77,38 @@ export class Incarnation implements Context<AnyProtocol> {
 
   get remainingMs(): number | null {
     const cell = this.#cell
-    // After an await, any pending handler may be reading it.
-    const isAmbiguous = cell.dispatcher.running !== cell && countPending(cell) > 1
-    return this.#live && !isAmbiguous ? (cell.currentOrigin?.remainingMs() ?? null) : null
+    if (!this.#live) return null
+    if (cell.dispatcher.running === cell) return cell.currentOrigin?.remainingMs() ?? null
+    return this.isStray ? null : (originOf(this.message ?? '')?.remainingMs() ?? null)
   }
 
   get caller(): Caller | null {
     this.check('caller')
     const cell = this.#cell
-    if (!this.knowsMessage) throw new NoMessageError(cell.path, 'ctx.caller', READ_EARLIER)
-    return callerOf(cell.current)
+    // A callback may serve other requests than the one that has started it, as that of a shared connection or a batch does.
+    if (cell.dispatcher.running !== cell && !cell.isSettingUp && workOf(cell) === null)
+      throw new NoMessageError(cell.path, 'ctx.caller', READ_IN_HANDLER)
+    return callerOf(this.message)
   }
 
-  /** Whether the running code belongs to the current message. After an await it may be a task or an interleaved handler instead. */
-  protected get knowsMessage(): boolean {
+  /** The message whose handler or task the running code belongs to. */
+  protected get message(): Head | null {
     const cell = this.#cell
-    const hasOtherCode = cell.interleavedNames !== null || (this.#resources?.tasks ?? 0) > 0
-    return !hasOtherCode || cell.dispatcher.running === cell
+    return cell.dispatcher.running === cell ? cell.current : (workOf(cell)?.head ?? null)
+  }
+
+  /** After an await: the message of the pending handler that the running code belongs to. */
+  protected get awaitedRequest(): Head | null {
+    const cell = this.#cell
+    const work = workOf(cell)
+    if (work?.kind === 'interleaved') return work.head
+    return work?.kind === 'blocking' && !this.mayBeOtherWork ? cell.current : null
   }
 
   /** The request whose deferred reply fails with a pipe or a task that starts now. */
   protected get request(): Origin | null {
-    const { current } = this.#cell
-    if (current === null || !this.knowsMessage) return null
-    return current instanceof PipeResult ? current.request : originOf(current)
+    const { message } = this
+    return message instanceof PipeResult ? message.request : originOf(message ?? '')
   }
 
   spawn<Q>(actor: AnyActor, options?: object): Ref<Q> {
@@ -193,8 +202,7 @@ export class Incarnation implements Context<AnyProtocol> {
     if (typeof ask !== 'function') throw new InvalidOptionError('ctx.ask', 'ref', 'a ref', ref)
     const cell = this.#cell
     const send = (): Promise<never> => ask.call(ref, name, ...payloadAndOptions)
-    // After an await any pending work may be the caller, and the deadline of one request must not end another.
-    return cell.asking(send, this.isOnlyWork)
+    return cell.asking(send, this.awaitedRequest)
   }
 
   become(handlers: object): void {
@@ -232,8 +240,9 @@ export class Incarnation implements Context<AnyProtocol> {
 
   task(work: (signal: AbortSignal) => unknown): void {
     this.check('task')
-    const { request } = this
-    run(work, this.signal, this.own).catch((reason) => this.workFailed(reason, request))
+    const { request, signal, own } = this
+    const task: Work = { cell: this.#cell, kind: 'task', head: this.message }
+    run(() => follow(task, () => work(signal)), own).catch((reason) => this.workFailed(reason, request))
   }
 
   pipe<T>(work: Promise<T>, name: string, onError?: string): void {
@@ -311,14 +320,26 @@ export class Incarnation implements Context<AnyProtocol> {
     return cell.dispatcher.running !== cell && countPending(cell) > 0 && cell.actor.isRouter !== true
   }
 
-  /** Whether the handler that the mailbox waits for is the only known work. Built-in actors keep their requests apart themselves. */
-  protected get isOnlyWork(): boolean {
+  /** Whether the running code belongs to no pending handler. */
+  get isStray(): boolean {
     const cell = this.#cell
-    return (
-      cell.pendingOwn !== null &&
-      countPending(cell) === 1 &&
-      (this.#resources?.hasOtherWork !== true || isBuiltIn(cell))
-    )
+    return cell.dispatcher.running !== cell && (workOf(cell)?.kind ?? 'task') === 'task'
+  }
+
+  /** Whether the running code is that of the only pending handler. */
+  protected get isOnlyHandler(): boolean {
+    return countPending(this.#cell) === 1 && !this.isStray && !this.mayBeOtherWork
+  }
+
+  /** The same for a handler that the mailbox waits for. */
+  protected get isOnlyWork(): boolean {
+    return this.#cell.pendingOwn !== null && this.isOnlyHandler
+  }
+
+  /** Whether a pipe could pass for a handler that is not followed. Built-in actors keep their requests apart themselves. */
+  protected get mayBeOtherWork(): boolean {
+    const cell = this.#cell
+    return cell.pendingOwn?.isFollowed === false && (this.#resources?.pipes ?? 0) > 0 && !isBuiltIn(cell)
   }
 
   /** Applies a call to the current message, or after an await to that of the handler that returns the result. */
@@ -330,8 +351,10 @@ export class Incarnation implements Context<AnyProtocol> {
 
   protected late<R>(name: string, result: R, apply: (message: Message) => void): R {
     const cell = this.#cell
-    const { own } = this
-    return own.ownLateAnswers.add(name, result, cell.dispatcher.turn, countPending(cell) + own.tasks + own.pipes, apply)
+    const late = this.own.ownLateAnswers
+    // Code without a handler may still be a callback that one awaits, as that of a shared connection. That handler then ends immediately.
+    if (this.isStray) cell.host.runtime.scheduler.yield(() => late.disown(result))
+    return late.add(name, result, cell.dispatcher.turn, this.isOnlyHandler, apply)
   }
 
   register(protocol: Protocol<AnyProtocol>): void {
@@ -450,15 +473,15 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 }
 
-const READ_EARLIER = 'in an actor with interleave or a running task, read it before the first await of the handler'
+const READ_IN_HANDLER = 'read it in the handler or its ctx.task, and pass it to the callback'
 
 const SUBSCRIBE_CHECKS = { reachable: is.boolean } as const
 
 /** An error of the work is a rejection, be it thrown at once or later. */
-async function run(work: (signal: AbortSignal) => unknown, signal: AbortSignal, own: Resources): Promise<void> {
+async function run(work: () => unknown, own: Resources): Promise<void> {
   own.tasks++
   try {
-    await work(signal)
+    await work()
   } finally {
     own.tasks--
   }

@@ -167,11 +167,6 @@ export class Resources {
     else this.owedTo(origin)?.fail(error)
   }
 
-  /** Whether code of earlier messages is known to be running. */
-  get hasOtherWork(): boolean {
-    return this.tasks + this.pipes > 0
-  }
-
   /**
    * The time after which the cleanups have to run, if one of them is to give the deferred replies, as that of a batch does.
    *

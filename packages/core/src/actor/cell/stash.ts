@@ -2,7 +2,7 @@ import { NoMessageError, StashFullError } from '../../errors.ts'
 import { Fifo } from '../../mailbox/fifo.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import { DEFAULT_ACTOR_OPTIONS } from '../actor.ts'
-import { callerOf, tellBy } from '../ask/caller.ts'
+import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
 import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
@@ -140,6 +140,10 @@ class StashedOwn implements Origin {
 
   get own(): boolean {
     return true
+  }
+
+  get caller(): Caller | null {
+    return callerOf(this.#origin)
   }
 
   begin(): boolean {

@@ -15,6 +15,7 @@ import * as lifecycle from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
 import { countExpiredInHandler } from './refusals.ts'
 import { resumeTrace, type TracedHead } from './tracing.ts'
+import { followFromNowOn } from './work.ts'
 
 /** Calls the handler of a message in its trace context. */
 export function handleTraced(cell: Cell, traced: TracedHead, payload: unknown): void {
@@ -103,6 +104,8 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   turn.overMs = null
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
+  turn.isFollowed = dispatcher.followedTurn === turn.number
+  if (!turn.isFollowed && turn.head !== null) followFromNowOn(cell, turn.head)
   dispatcher.promise = promise
   dispatcher.lanes.awaited(cell, nameOf(turn.head ?? ''))
   promise.then(turn.onValue, turn.onReason)
@@ -120,6 +123,8 @@ export class PendingTurn implements PendingHandler {
   watched = false
   /** The dispatcher's number for the turn. */
   number: number = NO_TURN
+  /** Whether its code has a `Work`. */
+  isFollowed = false
   /** When its ask was first seen to have expired; null before that. Infinity once this has failed the actor. */
   overMs: number | null = null
 

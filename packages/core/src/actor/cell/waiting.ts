@@ -42,6 +42,8 @@ export class Waiting {
   /** The same for `interleaved` alone. */
   interleavedPosted = false
   turn: PendingTurn | null = null
+  /** The names of the handlers that have returned a promise, although they are not async functions. */
+  awaitingHandlers: string[] | null = null
   /** Whether a handler of the user has ever forwarded an ask to this actor. */
   hasForwarded = false
   /** The messages of `ctx.stash()`. */

@@ -244,40 +244,61 @@ test('a forwarded message has a reserved name, and a client never gets its calle
   )
 })
 
-test('after an await ctx.caller throws if other code of the actor may be reading it', async (t) => {
-  const read = []
-  const reading = (ctx) => async () => {
-    await ctx.sleep(5)
-    try {
-      read.push(ctx.caller.id)
-    } catch (error) {
-      read.push(error.code)
-    }
-  }
-  const plain = actor(Desk, (ctx) => ({
-    who: reading(ctx),
-    task: () => ctx.task(reading(ctx)),
-    slow: () => ctx.sleep(20),
-  }))
-  const { world, visit } = await setUp(t, {}, () => plain)
-  const ada = await visit('ada')
-  const bob = await visit('bob')
-  await ada.ask('who')
-  await ada.ask('task')
-  await bob.ask('slow')
-  await bob.ask('who')
-  t.deepEqual(read.splice(0), ['ada', 'NO_MESSAGE', 'bob'])
+/** Two callers send `who` at the same time. @returns what each has read as `ctx.caller`, or the code of the error */
+async function readByTwo(t, handlersOf, options = {}) {
+  const read = {}
+  const setup = (ctx) =>
+    handlersOf(ctx, (name) => {
+      try {
+        read[name] = ctx.caller?.id ?? null
+      } catch (error) {
+        read[name] = error.code
+      }
+    })
+  const { world, visit } = await setUp(t, {}, () => actor(Desk, setup, options))
+  const [ada, bob] = [await visit('ada'), await visit('bob')]
+  ada.found.tell('who', 'ada')
+  bob.found.tell('who', 'bob')
+  await world.time.advance(200)
+  return read
+}
 
-  const handlers = (ctx) => ({ who: reading(ctx), now: () => ctx.caller.id, slow: () => ctx.sleep(50) })
-  const second = await setUp(t, {}, () => actor(Desk, handlers, { interleave: ['who', 'now'] }))
-  const cy = await second.visit('cy')
-  const dee = await second.visit('dee')
-  cy.found.tell('slow')
-  await second.world.time.advance(1)
-  t.is(await dee.ask('now'), 'dee')
-  await dee.ask('who')
-  t.deepEqual(read, ['NO_MESSAGE'])
-  await world.time.advance(1)
+test('ctx.caller follows a handler through its awaits, also with interleave, and into its tasks and pipes (law 32)', async (t) => {
+  const promising = (ctx, read) => ({ who: (name) => ctx.sleep(name === 'ada' ? 20 : 10).then(() => read(name)) })
+  const tasked = (ctx, read) => ({
+    async who(name) {
+      await ctx.sleep(20)
+      ctx.task(() => ctx.sleep(10).then(() => read(name)))
+    },
+  })
+  const piping = (ctx, read) => ({
+    who: (name) => ctx.pipe(Promise.resolve(name), 'piped'),
+    piped: read,
+  })
+  for (const [handlersOf, options] of [[promising], [promising, { interleave: ['who'] }], [tasked], [piping]])
+    t.deepEqual(await readByTwo(t, handlersOf, options), { ada: 'ada', bob: 'bob' })
+})
+
+test('ctx.caller throws in a callback that outlives its handler, while another handler is pending or none (law 32)', async (t) => {
+  const read = await readByTwo(t, (ctx, read) => ({
+    async who(name) {
+      await ctx.sleep(20)
+      void ctx.sleep(10).then(() => read(name))
+    },
+  }))
+  t.deepEqual(read, { ada: 'NO_MESSAGE', bob: 'NO_MESSAGE' })
+})
+
+test('ctx.caller never names the caller who has started a batch to the others in it (law 32)', async (t) => {
+  const read = await readByTwo(t, (ctx, read) => {
+    const batch = []
+    return {
+      who(name) {
+        if (batch.push(name) === 1) void ctx.sleep(50).then(() => batch.forEach(read))
+      },
+    }
+  })
+  t.deepEqual(read, { ada: 'NO_MESSAGE', bob: 'NO_MESSAGE' })
 })
 
 test('an offer with a caller waits for room, and onUndelivered gets tells with a caller', async (t) => {

@@ -6,8 +6,8 @@ import {
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
-import { asDeclined } from '@troupe/core/hooks/internal'
-import { checkOptions, Forwarded, is } from '@troupe/core/internal'
+import { asDeclined, NoMessageError } from '@troupe/core/hooks/internal'
+import { checkOptions, Forwarded, is, spawnedActor } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
@@ -105,7 +105,8 @@ export class LifeContext {
   }
 
   get remainingMs(): number | null {
-    return this.#life.message?.remainingMs() ?? null
+    const { message, actor } = this.#life
+    return message === null || spawnedActor.isStray(actor) ? null : message.remainingMs()
   }
 
   // State
@@ -278,20 +279,34 @@ export class LifeContext {
   }
 
   get forward() {
-    return (to: Target, name?: string, payload?: unknown): Forwarded =>
-      forward(this.#life, to, name === undefined ? this.#life.currentMessage() : { name, payload })
+    return (to: Target, name?: string, payload?: unknown): Forwarded => {
+      const life = this.#answering('ctx.forward')
+      return forward(life, to, name === undefined ? life.currentMessage() : { name, payload })
+    }
   }
 
   get reply() {
-    return (): Deferred<unknown> => this.#life.replies.defer()
+    return (): Deferred<unknown> => this.#answering('ctx.reply').replies.defer()
   }
 
   get replyError() {
     return (error: unknown): Forwarded => {
-      const life = this.#life
+      const life = this.#answering('ctx.replyError')
       if (life.message !== null) life.decide(refusalOf(life.message, asDeclined(error)))
       return Forwarded.instance
     }
+  }
+
+  /** A task, a job or a callback must not answer the request of the running handler. @throws {NoMessageError} */
+  #answering(action: string): Life {
+    const life = this.#life
+    if (life.phase === 'running' && spawnedActor.isStray(life.actor))
+      throw new NoMessageError(
+        life.activation.path,
+        action,
+        'call it in the handler, not in a task, a job or a callback',
+      )
+    return life
   }
 
   // The actor
@@ -334,7 +349,7 @@ export class LifeContext {
 
   get stash() {
     return (): Forwarded => {
-      this.#life.stash()
+      this.#answering('ctx.stash').stash()
       return Forwarded.instance
     }
   }

@@ -31,6 +31,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
       return behaviourOf(life)
     },
     pathOf: (runner: Runner): string => runner.activation.path,
+    isFollowed: true,
     ...(options !== undefined && { options }),
   }
   return definition

@@ -91,3 +91,22 @@ test('an ask with an unknown option is not sent', async (t) => {
   t.regex((await cluster.ask('x', 'asked')).message, /unknown option "idempotencyKey"/)
   t.is(await cluster.ask('other', 'sales'), 0)
 })
+
+test('a callback of an earlier request cannot answer that of the running handler (law 29)', async (t) => {
+  const seen = []
+  const cluster = await EntityCluster.start({
+    desk: (ctx) => ({
+      leave() {
+        for (const call of [() => ctx.reply().resolve('stray'), () => ctx.replyError(new Error('no')), ctx.stash])
+          void ctx
+            .sleep(500)
+            .then(call)
+            .catch((error) => seen.push(error.code))
+      },
+      get: () => ctx.sleep(1_000).then(() => 'own'),
+    }),
+  })
+  await cluster.ask('desk/x', 'leave')
+  t.is(await cluster.ask('desk/x', 'get'), 'own')
+  t.deepEqual(seen, ['NO_MESSAGE', 'NO_MESSAGE', 'NO_MESSAGE'])
+})
