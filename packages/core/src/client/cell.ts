@@ -28,6 +28,8 @@ export interface Life {
   /** Ends timers, watches, links, asks and deferred answers with the incarnation, by key. */
   readonly ends: Map<unknown, () => void>
   readonly abort: AbortController
+  /** Whether it has taken its signal, and so may be waiting for the abort. */
+  hasSignal?: true
   /** Whether it has ever piped a promise. */
   piped?: true
   /** The number of running tasks. */

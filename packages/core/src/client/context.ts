@@ -58,6 +58,10 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
     page.report({ type: 'stale-context', path, action })
     throw new StaleContextError(path, action)
   }
+  const signal = (): AbortSignal => {
+    life.hasSignal = true
+    return life.abort.signal
+  }
   let own: ReturnType<typeof random.stream> | undefined
 
   /** Ends the timer, watch or link with that key. */
@@ -234,7 +238,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
 
     after: (ms: number, message: string, payload?: unknown) => start({}, false, ms, message, payload),
     every: (ms: number, message: string, payload?: unknown) => start({}, true, ms, message, payload),
-    sleep: (ms: number) => sleep(delayOf('ctx.sleep', ms), life.abort.signal, page.after),
+    sleep: (ms: number) => sleep(delayOf('ctx.sleep', ms), signal(), page.after),
     timer: (name: string): KeyedTimer<AnyProtocol> => {
       if (typeof name !== 'string') throw new InvalidOptionError('ctx.timer', 'key', 'a string', name)
       const key = `timer ${name}`
@@ -296,7 +300,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       const request = currentRequest()
       life.tasks++
       void attempt(
-        () => work(life.abort.signal),
+        () => work(signal()),
         (error) => workFailed(error, request),
       ).then(() => life.tasks--)
     },
@@ -359,7 +363,9 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       return own
     },
     log,
-    signal: life.abort.signal,
+    get signal() {
+      return signal()
+    },
     get remainingMs() {
       // After an await, any pending handler may be reading it.
       const isAmbiguous = page.running !== cell && cell.pending.size > 1

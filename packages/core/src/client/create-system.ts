@@ -1,6 +1,6 @@
 import { isSupervision } from '../actor/actor.ts'
 import { clockOf, describeUnawaited, UnawaitedAsks } from '../actor/ask/answer.ts'
-import { drains, type StopOptions } from '../actor/cell/life.ts'
+import { CHECK_REQUESTS_MS, COMMON_TIME_SHARE, drains, type StopOptions } from '../actor/cell/life.ts'
 import type { FindOptions } from '../actor/context.ts'
 import { type LogSink, loggerFor } from '../actor/logger.ts'
 import type { Protocol } from '../actor/protocol.ts'
@@ -19,6 +19,7 @@ import type { ActorSystem, ConnectOptions } from '../system/actor-system.ts'
 import { SystemEvents } from '../system/events.ts'
 import type { CreateSystemOptions } from '../system-options.ts'
 import { type Cell, spawn } from './cell.ts'
+import { hasOpenWork } from './finishing.ts'
 import type { Prover } from './greeting.ts'
 import { attempt, stop } from './life.ts'
 import { type Page, turns } from './page.ts'
@@ -285,6 +286,12 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
         // The caller has seen the stop begin.
         await undefined
         page.stoppingSinceMs = page.now()
+        const dueMs = page.now() + COMMON_TIME_SHARE * stopTimeoutMs
+        while (hasOpenWork(user) && page.now() < dueMs)
+          await new Promise<void>((resolve) => {
+            page.onProgress = resolve
+            page.after(Math.min(CHECK_REQUESTS_MS, dueMs - page.now()), resolve)
+          })
         await ended(user.ref)
         await servers?.close()
         for (const end of page.registry.waiting) end(new SystemStoppedError(name, 'wait'))

@@ -21,6 +21,15 @@ export function hasTellsToFinish({ page, state, front, back, beside, mailbox }: 
   return Boolean(mailbox?.size) || [front, back, beside].flat().some(({ own, origin }) => !own && origin === null)
 }
 
+/** Whether an actor or one of its descendants has work that may need other actors. `system/quiescence.ts` has the reasons. */
+export function hasOpenWork(cell: Cell): boolean {
+  const { life, state, pending, stash, children } = cell
+  if (state !== RUNNING || life === null) return false
+  const hasRequests = (pending.size > 0 || owesReplies(life)) && !life.hasSignal
+  const awaitsUnstash = stash.length > 0 && life.tasks + life.pipes > 0
+  return hasRequests || awaitsUnstash || children.some(hasOpenWork)
+}
+
 /** Whether a caller waits for a request that is deferred, stashed, or forwarded into the mailbox. */
 export function hasBegunRequests(cell: Cell): boolean {
   const queued = cell.front.length + cell.back.length + cell.beside.length + (cell.mailbox?.size ?? 0)

@@ -145,6 +145,7 @@ function endFinishing({ ending }: Cell): void {
 
 /** Takes the next step of the end, unless that has to wait. */
 export function goOnEnding(cell: Cell): void {
+  cell.page.onProgress?.()
   if (cell.ending) cell.page.step(() => step(cell))
 }
 

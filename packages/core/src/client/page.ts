@@ -16,6 +16,8 @@ export interface Page extends Turns {
   readonly askTimeoutMs: number
   /** When the stop of the whole system has begun. */
   stoppingSinceMs?: number
+  /** Tells that stop of the end of a handler or a deferred reply. */
+  onProgress?: () => void
   readonly stopTimeoutMs: number
   readonly supervise: Supervision
   readonly registry: Registry

@@ -1,5 +1,5 @@
 import type { Clock } from './runtime.ts'
-import { ECHO_MS, type TerminableProcess, Termination } from './termination.ts'
+import { ECHO_MS, printUncaught, type TerminableProcess, Termination } from './termination.ts'
 
 /** Signals by which the operating system asks the process to end. */
 export interface Signals {
@@ -97,9 +97,14 @@ export class ProcessSignals implements Signals {
 
   #end(ends: readonly Promise<number>[]): void {
     this.#ending = true
+    let statusOfErrors = 0
+    this.#process.prependListener('uncaughtException', (error) => {
+      statusOfErrors = 1
+      printUncaught(error)
+    })
     void Promise.all(ends).then(async (statuses) => {
       await this.#termination.stopAll()
-      this.#process.exit(Math.max(0, ...statuses))
+      this.#process.exit(Math.max(statusOfErrors, ...statuses))
     })
   }
 }

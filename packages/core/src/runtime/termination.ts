@@ -29,8 +29,6 @@ export class Termination {
   readonly #clock: Pick<Clock, 'now'>
   readonly #stops = new Set<() => Promise<unknown>>()
   readonly #listener = Object.assign(() => this.#signalled(), { [OF_TROUPE]: true })
-  /** The program runs on during the stop, and its asks fail. Such an error must not end the process before the cleanups. */
-  readonly #printUncaught = (error: unknown): void => console.error(`Uncaught during the stop at ${SIGNAL}:`, error)
   /** The time of the signal that has begun the stop; null before it. */
   #signalledMs: number | null = null
 
@@ -78,7 +76,7 @@ export class Termination {
       void Promise.resolve().then(() => this.#listen())
     } else {
       this.#signalledMs = nowMs
-      this.#process.prependListener('uncaughtException', this.#printUncaught)
+      this.#process.prependListener('uncaughtException', printUncaught)
       void this.stopAll().then(() => this.#raise())
     }
   }
@@ -91,7 +89,7 @@ export class Termination {
   #raise(): void {
     const process = this.#process
     this.#unlisten()
-    process.off('uncaughtException', this.#printUncaught)
+    process.off('uncaughtException', printUncaught)
     this.#signalledMs = null
     // Another copy of Troupe is still stopping, and raises the signal afterwards.
     if (process.listeners(SIGNAL).some((listener) => OF_TROUPE in listener)) return
@@ -100,6 +98,11 @@ export class Termination {
     // The kernel discards the signal for the first process of a container, which would stay without its systems.
     if (process.pid === 1 && process.listeners(SIGNAL).length === 0) process.exit(128 + SIGNAL_NUMBER)
   }
+}
+
+/** The program runs on during a stop, and its asks fail. Such an error must not end the process before the cleanups. */
+export function printUncaught(error: unknown): void {
+  console.error('Uncaught during the stop:', error)
 }
 
 /**

@@ -3,23 +3,19 @@
 import { countPending } from '../actor/cell/answering.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { hasTellsToFinish, mayFinish } from '../actor/cell/finishing.ts'
+import { CHECK_REQUESTS_MS, COMMON_TIME_SHARE } from '../actor/cell/life.ts'
 import { afterQueued } from '../actor/cell/lifecycle.ts'
 import { threadLoadOf } from '../actor/threading.ts'
 import { RUNNING } from '../supervision/states.ts'
 
-/** Actors keep taking messages meanwhile, so under steady load this share of `stopTimeoutMs` passes whole. */
-const SHARE = 0.4
-/** An actor may also end, and a caller may give up. */
-const CHECK_MS = 50
-
 /** @returns resolves when no actor below `user` has open work, or the time is over; null if none has */
 export function quiescence(user: Cell): Promise<void> | null {
   const { timers, stopTimeoutMs } = user.host
-  const dueMs = timers.nowMs() + SHARE * stopTimeoutMs
+  const dueMs = timers.nowMs() + COMMON_TIME_SHARE * stopTimeoutMs
   const wait = async (first: Cell): Promise<void> => {
     let working: Cell | null = first
     while (working !== null && timers.nowMs() < dueMs) {
-      await progressOf(working, Math.min(CHECK_MS, dueMs - timers.nowMs()))
+      await progressOf(working, Math.min(CHECK_REQUESTS_MS, dueMs - timers.nowMs()))
       // The last message of its queue may still be running.
       if (!hasOpenWork(working) && !isHandling(working)) working = findWorking(user)
     }
@@ -41,6 +37,7 @@ function hasOpenWork(cell: Cell): boolean {
   const { incarnation, waiting } = cell
   if (cell.state !== RUNNING || incarnation === null || waiting?.suspended === true) return false
   if (waiting !== null && cell.inRing === 0 && hasTellsToFinish(cell)) return true
+  if (cell.stashed > 0 && incarnation.hasBackgroundWork && mayFinish(cell)) return true
   const hasRequests = isHandling(cell) || incarnation.owesReplies || threadLoadOf(cell.ref).hasOpenWork
   // An actor that has taken its signal may be waiting for the abort.
   return hasRequests === true && incarnation.ownSignal === null && mayFinish(cell)

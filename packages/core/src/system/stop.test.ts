@@ -392,6 +392,18 @@ test.serial('an uncaught error is printed, and does not end the stop at an unhan
   t.deepEqual(process.raised, ['SIGTERM'])
 })
 
+test.serial('an uncaught error does not end the stop of stopOnSignals, and makes its status 1', async (t) => {
+  const { process, runtime } = await signalled()
+  const printed = mock.method(console, 'error', () => {})
+  t.teardown(() => printed.mock.restore())
+
+  process.signal('SIGTERM')
+  t.true(process.emit('uncaughtException', new Error('refused')))
+  await runtime.advance(1_000)
+
+  t.deepEqual([printed.mock.callCount(), process.statuses], [1, [1]])
+})
+
 test('a listener that the program adds later handles SIGTERM alone, for as long as it listens', async (t) => {
   const { process, runtime, stopped } = await byDefault()
   const seen = []

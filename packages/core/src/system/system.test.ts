@@ -259,7 +259,7 @@ test('system.stop gives hanging handlers their common time, then five times stop
 
   await runtime.advance(2_000)
 
-  t.is(stopped, isPage() ? 500 : 40 + 500)
+  t.is(stopped, 40 + 500)
   await t.throwsAsync(refs[0]!.ask('hang'), { message: /stopped/ })
   t.throws(() => system.spawn(echo), { instanceOf: SystemStoppedError })
 })

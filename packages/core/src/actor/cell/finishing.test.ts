@@ -1,5 +1,5 @@
 import test from 'ava'
-import { nodeTest, timePasses, world } from '../../testing/world.ts'
+import { timePasses, world } from '../../testing/world.ts'
 import { actor } from '../actor.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -100,7 +100,7 @@ test('tells that do not fit into the stop timeout are logged dead letters, and c
   t.regex(lines.join(), /warn has not handled its queue.*info closed/)
 })
 
-nodeTest('the stop of a system lets a request use an actor that was spawned later (law 30)', async (t) => {
+test('the stop of a system lets a request use an actor that was spawned later (law 30)', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => ({
     sell() {
@@ -118,6 +118,30 @@ nodeTest('the stop of a system lets a request use an actor that was spawned late
   await runtime.advance(91)
 
   t.is(await end, 'booked')
+  t.true(system.stopped)
+})
+
+test('the stop of a system waits for the pipe that opens a stash of tells (law 30)', async (t) => {
+  const { runtime, system } = await world()
+  const written = []
+  const setup = (ctx) => {
+    ctx.pipe(timePasses(runtime, 100), 'connected')
+    return {
+      write: () => ctx.stash(),
+      connected() {
+        ctx.become({ write: (line) => void written.push(line) })
+        ctx.unstash()
+      },
+    }
+  }
+  const ref = system.spawn(actor('log', setup))
+  for (const line of ['a', 'b']) ref.tell('write', line)
+  await runtime.advance(10)
+
+  void system.stop()
+  await runtime.advance(200)
+
+  t.deepEqual(written, ['a', 'b'])
   t.true(system.stopped)
 })
 

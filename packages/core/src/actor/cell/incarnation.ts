@@ -396,6 +396,11 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#resources?.owesReplies ?? false
   }
 
+  /** Whether a pipe or a task is pending. */
+  get hasBackgroundWork(): boolean {
+    return this.#resources?.hasBackgroundWork ?? false
+  }
+
   /** Null until a call after an await needs them. */
   get lateAnswers(): LateAnswers<Message> | null {
     return this.#resources?.lateAnswers ?? null

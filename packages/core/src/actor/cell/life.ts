@@ -12,6 +12,8 @@ import type { PendingSetup } from './setup.ts'
 
 /** A stop checks its open requests at this interval, because a caller may give up at any time. */
 export const CHECK_REQUESTS_MS = 50
+/** The share of the stop timeout in which all actors of a system finish their open work together. Under steady load it passes whole. */
+export const COMMON_TIME_SHARE = 0.4
 /** The share of the stop timeout for queued messages. The rest is for the handlers that have begun by then. */
 export const QUEUE_TIME_SHARE = 0.8
 /** The warning when that share is used up. */

@@ -177,6 +177,10 @@ export class Resources {
     return timeBeforeCleanUpsMs(this.#owed.values().map(({ origin }) => origin))
   }
 
+  get hasBackgroundWork(): boolean {
+    return this.tasks + this.pipes > 0
+  }
+
   get owesReplies(): boolean {
     for (const { origin } of this.#owed.values()) {
       if (isAwaited(origin)) return true
