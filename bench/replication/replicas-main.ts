@@ -29,7 +29,12 @@ const WRITES_PER_SECOND = 1_500
 const [name, port, advertised] = process.argv.slice(2) as [string, string, string]
 for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => process.exit(1))
 const seeds = advertised.split(',').map((each) => `ws://127.0.0.1:${each}`)
-const transport = webSocketTransport({ host: '127.0.0.1', port: Number(port), advertise: seeds[Number(name)]! })
+const transport = webSocketTransport({
+  host: '127.0.0.1',
+  port: Number(port),
+  advertise: seeds[Number(name)]!,
+  insecure: true,
+})
 const system = await createSystem({ name, transport, seeds, log: false })
 const group = replicaGroup(system, 'table', table, { strategy: new PrimaryBackup() })
 process.on('message', async (command: Command) =>

@@ -25,7 +25,7 @@ test('a message arrives when a tab sends it in a listener of pagehide, also afte
   }).listen(0, '127.0.0.1')
   await once(web, 'listening')
   const origin = `http://127.0.0.1:${(web.address() as AddressInfo).port}`
-  const transport = webSocketTransport({ port: 0, origins: [origin] })
+  const transport = webSocketTransport({ port: 0, origins: [origin], insecure: true })
   const server = await createSystem({ name: 'server', transport, expose: [Diary] })
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM!, args: ['--no-sandbox'] })
   t.teardown(async () => {

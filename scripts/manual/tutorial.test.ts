@@ -116,7 +116,7 @@ test.serial('the three nodes of the second part answer its requests while one is
 
   const nodes = [...commands.matchAll(/^PORT=(\d+) NODE_PORT=(\d+) node \S+ main\.ts &$/gm)].map(
     ([, PORT, NODE_PORT]) => {
-      const env = { ...process.env, SEEDS, PORT, NODE_PORT }
+      const env = { ...process.env, SEEDS, PORT, NODE_PORT, TROUPE_SECRET: 'a secret of this test' }
       const node = spawn(process.execPath, [...nodeOptions, 'main.ts'], {
         cwd,
         env,

@@ -2,10 +2,10 @@
 
 import { createRoot } from 'react-dom/client'
 import { AskError } from 'troupe'
-import { createSystem } from 'troupe/client'
+import { createSystem, proofs } from 'troupe/client'
 import { entities } from 'troupe/data/client'
 import { browserTransport } from 'troupe/transport-ws/browser'
-import { Board } from '../board.ts'
+import { Board, PAGE_SECRET } from '../board.ts'
 import { visitor } from '../visitor.ts'
 import { Connection } from './connection.ts'
 import { Outbox } from './outbox.ts'
@@ -21,7 +21,12 @@ const name = query.get('name')?.trim() || 'somebody'
 const key = query.get('board')?.trim() || 'main'
 const { servers, graceMs } = (await (await fetch('/settings.json')).json()) as Settings
 
-const system = await createSystem({ name, transport: browserTransport(), disconnectGraceMs: graceMs })
+const system = await createSystem({
+  name,
+  transport: browserTransport(),
+  secret: proofs(PAGE_SECRET),
+  disconnectGraceMs: graceMs,
+})
 // Says goodbye: the others hear of it at once.
 addEventListener('pagehide', () => void system.stop())
 // A page from the back/forward cache has a stopped system, and a quarantined page is incompatible with its servers. Both reload.

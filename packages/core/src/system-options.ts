@@ -358,6 +358,7 @@ interface SecretOptions {
   readonly transport?: Transport
   readonly secret?: unknown
   readonly clientSecret?: unknown
+  readonly admit?: unknown
 }
 
 /** The secrets that a node accepts of nodes and of clients. It proves the first of `secrets`. */
@@ -372,12 +373,14 @@ interface OwnSecrets {
  * @throws {InvalidOptionError} whose message does not show them
  * @throws {OpenListenerError} when the transport needs a secret and there is none
  */
-function secretsOf({ name, transport, secret, clientSecret }: SecretOptions): OwnSecrets {
+function secretsOf({ name, transport, secret, clientSecret, admit }: SecretOptions): OwnSecrets {
   if (secret === undefined && clientSecret !== undefined) {
     const where = 'used together with "secret", because otherwise any client could connect as a node'
     throw new InvalidOptionError('createSystem', 'clientSecret', where, '...')
   }
-  if (secret === undefined && transport?.needsSecret === true) throw new OpenListenerError(name, transport.name)
+  // A stranger who connects as a node would bypass `admit`.
+  if (secret === undefined && (transport?.needsSecret || (transport?.isUnguarded && admit !== undefined)))
+    throw new OpenListenerError(name, transport.name)
   const secrets = bytesOf('secret', secret)
   const clientSecrets = bytesOf('clientSecret', clientSecret)
   const ofNodes = new Set(secrets.map(String))

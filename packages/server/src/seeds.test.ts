@@ -1,8 +1,6 @@
 import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { Settings } from './settings.ts'
-import { planStoredNode } from './stored-node.ts'
 
 /** @param lists the names of each node's seeds, which a test may change between its runs */
 function clusterOf(lists) {
@@ -109,13 +107,4 @@ test('a node that lists only itself starts, also under another name', async (t) 
   await world.advance(7_000)
 
   t.deepEqual([upOn('a'), upOn('f')], [['a'], ['f']])
-})
-
-test('seeds count as stated if they come from SEEDS or the option, and not from a default', (t) => {
-  const seeds = ['ws://127.0.0.1:7001']
-  const isStated = (env, options) =>
-    HAS_STATED_SEEDS in
-    planStoredNode(new Settings('startNode', env), { port: 7002, transport: {}, seeds, options }).system
-
-  t.deepEqual([isStated({ SEEDS: seeds[0] }, {}), isStated({}, { seeds }), isStated({}, {})], [true, true, false])
 })

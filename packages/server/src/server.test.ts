@@ -25,6 +25,7 @@ import { httpHandler, startNode, startServer } from './index.ts'
 import { Settings, secretOf } from './settings.ts'
 import { followTlsFiles, nodeTlsOf } from './tls-files.ts'
 
+const TROUPE_SECRET = 'a secret of these tests'
 const Echo = protocol('echo')
 const optionsWith = (env) => ({
   server: createServer((_, response) => response.end('page')),
@@ -431,6 +432,7 @@ test('startServer names an invalid setting or option', async (t) => {
   const open = { HOST: '0.0.0.0', SEEDS: 'ws://127.0.0.1:7001' }
   await t.throwsAsync(startServer(optionsWith(open)), { message: /"ADVERTISE" must be/ })
   await t.throwsAsync(startServer(optionsWith({ ...open, ADVERTISE: open.SEEDS })), { message: /"TROUPE_SECRET" must/ })
+  await t.throwsAsync(startServer(optionsWith({ SEEDS: open.SEEDS })), { message: /"TROUPE_SECRET" must/ })
   await t.throwsAsync(startServer({ ...optionsWith({}), engine: {} }), { message: /"engine" must be/ })
   for (const name of ['server', 'admit'])
     await t.throwsAsync(startServer({ ...optionsWith({}), [name]: undefined }), { message: new RegExp(`"${name}"`) })
@@ -442,7 +444,7 @@ slowTest('startServer names the setting of a port that is in use', async (t) => 
   await once(other, 'listening')
   const port = await freePort()
   const nodePort = await freePort()
-  const env = { PORT: `${port}`, NODE_PORT: `${nodePort}`, SEEDS: `ws://127.0.0.1:${nodePort}` }
+  const env = { PORT: `${port}`, NODE_PORT: `${nodePort}`, SEEDS: `ws://127.0.0.1:${nodePort}`, TROUPE_SECRET }
   for (const name of ['PORT', 'NODE_PORT', 'CONSOLE_PORT'])
     await t.throwsAsync(
       startServer(optionsWith({ ...env, DATA_FOLDER: emptyFolder(t), [name]: `${other.address().port}` })),
@@ -470,7 +472,7 @@ slowTest('startServer warns once if its seeds or its membership cancel another s
   ]
   for (const [i, [options, settings, expected]] of cases.entries()) {
     const ports = { PORT: String(await freePort()), NODE_PORT: String(await freePort()) }
-    const env = { ...ports, DATA_FOLDER: emptyFolder(t), ...settings }
+    const env = { ...ports, DATA_FOLDER: emptyFolder(t), TROUPE_SECRET, ...settings }
     const warnings = []
     const log = (level, _path, line) => level === 'warn' && /SEEDS|"membership"/.test(line) && warnings.push(line)
     const system = await startServer({ ...optionsWith(env), log, exitWhenDown: false, ...options })
@@ -490,7 +492,7 @@ slowTest('servers with an engine form a cluster without seeds, and write no file
   const engine = memoryEngine({ now: () => performance.now(), wall: Date.now })
   for (const NAME of 'ab') {
     const env = { NAME, PORT: `${await freePort()}`, NODE_PORT: `${await freePort()}`, DATA_FOLDER: folder }
-    const system = await startServer({ ...optionsWith(env), engine, exitWhenDown: false })
+    const system = await startServer({ ...optionsWith({ ...env, TROUPE_SECRET }), engine, exitWhenDown: false })
     t.teardown(() => system.stop())
     counters.push(entities(system, counter).get('x'))
   }
@@ -498,25 +500,46 @@ slowTest('servers with an engine form a cluster without seeds, and write no file
   t.deepEqual(readdirSync(folder), [])
 })
 
-slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a port that is in use', async (t) => {
-  const port = await freePort()
-  const env = { PORT: `${port}`, SEEDS: `ws://127.0.0.1:${port}`, DATA_FOLDER: emptyFolder(t), ZONE: 'eu-1a' }
-  const options = { env, log: false, stopOnSignals: false }
-  const counter = entity(Echo, (ctx) => {
-    const state = ctx.state({ n: 0 })
-    return { add: () => ++state.n }
-  })
-  for (const expected of [1, 2]) {
-    const system = await startNode(options)
+slowTest(
+  'startNode without SEEDS stores entities in DATA_FOLDER, and names the setting of a port that is in use',
+  async (t) => {
+    const port = await freePort()
+    const env = { PORT: `${port}`, DATA_FOLDER: emptyFolder(t), ZONE: 'eu-1a' }
+    const options = { env, log: false, stopOnSignals: false }
+    const counter = entity(Echo, (ctx) => {
+      const state = ctx.state({ n: 0 })
+      return { add: () => ++state.n }
+    })
+    for (const expected of [1, 2]) {
+      const system = await startNode(options)
+      t.teardown(() => system.stop())
+      t.is(await entities(system, counter).get('x').ask('add', undefined, { timeoutMs: 60_000 }), expected)
+      t.deepEqual(
+        (await store(system).status()).zones.map(({ name }) => name),
+        ['eu-1a'],
+      )
+      await t.throwsAsync(startNode(options), { message: /set PORT to a free port/ })
+      await system.stop()
+    }
+  },
+)
+
+slowTest('startNode runs alone without SEEDS, and a node that lists it can join', async (t) => {
+  const start = async (settings) => {
+    const env = { PORT: `${await freePort()}`, DATA_FOLDER: emptyFolder(t), ...settings }
+    const system = await startNode({ env, log: false, stopOnSignals: false })
     t.teardown(() => system.stop())
-    t.is(await entities(system, counter).get('x').ask('add', undefined, { timeoutMs: 60_000 }), expected)
-    t.deepEqual(
-      (await store(system).status()).zones.map(({ name }) => name),
-      ['eu-1a'],
-    )
-    await t.throwsAsync(startNode(options), { message: /set PORT to a free port/ })
-    await system.stop()
+    return system
   }
+  const first = await start({})
+  await first.ready()
+  t.deepEqual(
+    first.members.map(({ name }) => name),
+    [first.name],
+  )
+  const second = await start({ SEEDS: first.address })
+  await second.ready({ members: 2 })
+  t.is(first.peers.length, 1)
 })
 
 test('a node accepts its secrets with and without their spaces, and names a space in the one that it presents', (t) => {

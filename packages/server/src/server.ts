@@ -11,6 +11,7 @@ import { mount } from './http/node-exchange.ts'
 import { isOwnPath } from './http/routes.ts'
 import { drainOnStop, drainPortOnStop } from './http-drain.ts'
 import { launch } from './launch.ts'
+import { isChild } from './processes/child.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { withLostSettings } from './setting-warnings.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
@@ -37,6 +38,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
   readonly backupCredentials?: S3CredentialProvider | undefined
   /** Encrypts the connections between nodes, as the option of `webSocketTransport` does. Default: the `TROUPE_TLS_` settings. */
   readonly tls?: TlsOptions | undefined
+  /** Lets nodes join without `TROUPE_SECRET`, as the option of `webSocketTransport` does. Default false. */
+  readonly insecure?: boolean | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
 }
@@ -72,6 +75,8 @@ async function start({
   drainTimeoutMs = 15_000,
   http,
   tls: givenTls,
+  // The nodes of `startProcesses` serve a test on loopback, whose parent may connect without a secret.
+  insecure = isChild() && !env.HOST && !env.ADVERTISE,
   backupCredentials,
   ...options
 }: ServerOptions): Promise<ActorSystem> {
@@ -103,6 +108,7 @@ async function start({
   const transport = webSocketTransport({
     ...(server !== null && { clients: { server } }),
     origins,
+    insecure,
     ...(!isAlone && endpoint),
     ...(tls && { tls: tls.options }),
   })

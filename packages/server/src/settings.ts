@@ -211,7 +211,8 @@ export class Settings {
   }
 
   missingSecret(portSetting: string): InvalidOptionError {
-    return this.invalid('TROUPE_SECRET', `set, because other machines can reach ${portSetting}; ${GENERATE}`, undefined)
+    const expected = `set, or strangers who reach ${portSetting} could join as nodes; ${GENERATE}`
+    return this.invalid('TROUPE_SECRET', expected, undefined)
   }
 
   console(): ConsoleSettings {

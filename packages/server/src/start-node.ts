@@ -21,15 +21,19 @@ export interface NodeOptions extends Partial<Omit<CreateSystemOptions, 'transpor
   readonly backupCredentials?: S3CredentialProvider | undefined
   /** Encrypts the connections between nodes, as the option of `webSocketTransport` does. Default: the `TROUPE_TLS_` settings. */
   readonly tls?: TlsOptions | undefined
+  /** Lets nodes join without `TROUPE_SECRET`, as the option of `webSocketTransport` does. Default false. */
+  readonly insecure?: boolean | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
 }
 
 type Plan = Omit<LaunchPlan, 'start'>
-type MemberOptions = Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'> & Pick<NodeOptions, 'tls'>
+type MemberOptions = Pick<StoredNode, 'engine' | 'backupCredentials' | 'options'> &
+  Pick<NodeOptions, 'tls' | 'insecure'>
 
 /**
  * Starts a node with a store on disk and a console, and without an HTTP server. Other nodes connect to `PORT`.
+ * Without `SEEDS` or an `engine`, the node dials nobody, and runs alone.
  *
  * ```ts
  * const system = await startNode()
@@ -53,6 +57,7 @@ async function start({
   engine,
   local = false,
   tls,
+  insecure,
   backupCredentials,
   env = process.env,
   ...options
@@ -62,7 +67,7 @@ async function start({
   if (local && engine !== undefined) throw settings.invalid('local', 'false for a node with an engine', local)
   const plan = local
     ? planLocalNode(settings, options)
-    : await planMember(settings, { engine, backupCredentials, tls, options })
+    : await planMember(settings, { engine, backupCredentials, tls, insecure, options })
   return launch({
     ...plan,
     start: (_, url) => {
@@ -71,7 +76,10 @@ async function start({
   })
 }
 
-async function planMember(settings: Settings, { tls: givenTls, ...node }: MemberOptions): Promise<Plan> {
+async function planMember(
+  settings: Settings,
+  { tls: givenTls, insecure = false, ...node }: MemberOptions,
+): Promise<Plan> {
   const { engine, options } = node
   // `startProcesses` gives each program a port for HTTP and one for the node, whichever function it calls.
   const portSetting = isChild() && settings.has('NODE_PORT') ? 'NODE_PORT' : 'PORT'
@@ -80,20 +88,20 @@ async function planMember(settings: Settings, { tls: givenTls, ...node }: Member
   settings.checkAdvertised(endpoint, tls !== null)
   return planStoredNode(settings, {
     port: endpoint.port,
-    transport: webSocketTransport({ ...endpoint, ...(tls && { tls: tls.options }) }),
+    transport: webSocketTransport({ ...endpoint, insecure, ...(tls && { tls: tls.options }) }),
     tls,
     endpoint,
     portSetting,
-    seeds: engine === undefined ? seedsOf(settings, options, tls === null ? 'ws' : 'wss') : [],
+    seeds: engine === undefined ? seedsOf(settings, options) : [],
     ...node,
+    // A node that runs alone is a member too, so that nodes which list it can join.
+    options: { ...(engine === undefined && { membership: true }), ...options },
   })
 }
 
 /** The seeds whose majority bootstraps the cluster. */
-function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>, scheme: string): readonly string[] {
-  if (Array.isArray(options.seeds)) return options.seeds
-  const seeds = settings.seeds('PORT')
-  return seeds.length > 0 ? seeds : [`${scheme}://127.0.0.1:7001`]
+function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): readonly string[] {
+  return Array.isArray(options.seeds) ? options.seeds : settings.seeds('PORT')
 }
 
 function planLocalNode(settings: Settings, options: Partial<CreateSystemOptions>): Plan {

@@ -33,7 +33,8 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
   if (engine !== undefined && engine?.membership === undefined)
     throw settings.invalid('engine', 'an engine, such as postgres(pool)', typeof engine)
   const secret = settings.secret()
-  if (transport.needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
+  const needsSecret = transport.needsSecret || (transport.isUnguarded && options.admit !== undefined)
+  if (needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
   const console = settings.console()
   const rehearsal = settings.isRehearsal()
   const keepRelease = settings.keptRelease()
@@ -44,7 +45,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       transport,
       ...(engine !== undefined && { membership: engine.membership }),
       ...(seeds.length > 0 && { seeds, membership: true }),
-      ...((settings.has('SEEDS') || options.seeds !== undefined) && { [HAS_STATED_SEEDS]: true }),
+      ...{ [HAS_STATED_SEEDS]: true },
       ...(secret !== undefined && { secret }),
       ...options,
       ...settings.development(),

@@ -43,6 +43,7 @@ export function natsTransport(options: NatsTransportOptions): Transport {
 class NatsTransport implements Transport {
   readonly name = 'nats'
   readonly needsSecret: boolean
+  readonly isUnguarded: boolean
   readonly #settings: Settings
   #endpoint: Endpoint | null = null
   #closing: Promise<void> | null = null
@@ -50,6 +51,7 @@ class NatsTransport implements Transport {
   constructor(settings: Settings) {
     this.#settings = settings
     this.needsSecret = settings.needsSecret
+    this.isUnguarded = settings.isUnguarded
   }
 
   /** May be called again after a failure. */

@@ -60,6 +60,7 @@ export interface Settings {
   readonly authenticator: NatsTransportOptions['authenticator']
   readonly tls: NatsTlsOptions
   readonly needsSecret: boolean
+  readonly isUnguarded: boolean
   readonly windowBytes: number
   readonly connectTimeoutMs: number
 }
@@ -79,14 +80,16 @@ export function settingsOf(options: NatsTransportOptions): Settings {
   if (options.password !== undefined && options.user === undefined)
     throw new InvalidOptionError(WHERE, 'user', 'set together with "password"', undefined)
   const servers = urlsOf(options.servers).map((url) => serverOf(url, options))
-  const isOpen = ({ host, login }: Server): boolean => !isLoopback(host) && Object.keys(login).length === 0
+  const isGuarded = options.insecure || authenticator !== undefined || tls.cert !== undefined
+  const unguarded = isGuarded ? [] : servers.filter(({ login }) => Object.keys(login).length === 0)
   return {
     servers,
     name: options.name,
     prefix: options.prefix ?? 'troupe',
     authenticator,
     tls,
-    needsSecret: !options.insecure && authenticator === undefined && tls.cert === undefined && servers.some(isOpen),
+    needsSecret: unguarded.some(({ host }) => !isLoopback(host)),
+    isUnguarded: unguarded.length > 0,
     windowBytes: options.windowBytes ?? 16 * 1024 * 1024,
     connectTimeoutMs: options.connectTimeoutMs ?? 5_000,
   }

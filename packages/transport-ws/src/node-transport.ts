@@ -29,6 +29,7 @@ const WARNING_MS = 60_000
 export class NodeTransport implements WebSocketTransport {
   readonly name = 'ws'
   readonly needsSecret: boolean
+  readonly isUnguarded: boolean
   readonly #counters = new Counters()
   #settings: Settings
   readonly #links = new Set<WebSocketLink>()
@@ -45,10 +46,11 @@ export class NodeTransport implements WebSocketTransport {
 
   constructor(settings: Settings) {
     this.#settings = settings
-    const { port, host, insecure, tls } = settings
+    const { port, insecure, tls } = settings
     // TLS alone authenticates the server, not the client.
     const asks = tls?.requestClientCert === true
-    this.needsSecret = port !== undefined && !isLoopback(host) && !asks && !insecure
+    this.isUnguarded = port !== undefined && !asks && !insecure
+    this.needsSecret = this.isUnguarded && isPublic(settings)
   }
 
   get counters(): WebSocketCounters {
@@ -173,6 +175,14 @@ export class NodeTransport implements WebSocketTransport {
     link.pauseUnlessOpen()
     return link
   }
+}
+
+/** Whether the options show that strangers reach the port: by its interface, through a proxy, or from web pages. */
+function isPublic({ host, port, advertise, origins }: Settings): boolean {
+  if (!isLoopback(host) || origins.length > 0) return true
+  if (advertise === undefined) return false
+  const advertised = new URL(advertise)
+  return !isLoopback(advertised.hostname.replace(/^\[|\]$/g, '')) || advertised.port !== String(port)
 }
 
 /** Whether only this machine reaches an interface. Names other than `localhost` may resolve to any address. */

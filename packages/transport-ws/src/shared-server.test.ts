@@ -141,7 +141,7 @@ test('without a secret, neither the path for clients nor a web page can join as 
   const server = createServer().listen(0, '127.0.0.1')
   const host = await listening(t, server)
   await start(t, server, {}, { admit: undefined })
-  const guarded = await start(t, server, { port: 0, clients: undefined })
+  const guarded = await start(t, server, { port: 0, clients: undefined, insecure: true })
   for (const [transport, address] of [
     [webSocketTransport(), `ws://${host}/troupe`],
     [browser({}), guarded.address],

@@ -59,6 +59,20 @@ test('all hosts but loopback need a secret, and a side that only dials needs non
   t.false(needsSecret({}))
 })
 
+test('a port on loopback requires a secret behind a proxy, for web pages, and with admit', async (t) => {
+  for (const advertise of ['wss://example.org/x', 'ws://10.0.0.1:7001', 'ws://127.0.0.1:8000'])
+    t.true(needsSecret({ port: 7001, advertise }), advertise)
+  t.false(needsSecret({ port: 7001, advertise: 'ws://localhost:7001' }))
+  t.true(needsSecret({ port: 0, origins: ['https://example.org'] }))
+  t.false(needsSecret({ origins: ['https://example.org'] }))
+
+  const admit = () => null
+  await t.throwsAsync(node(t, { port: 0 }, { admit }), { code: 'OPEN_LISTENER' })
+  await node(t, { port: 0 }, { admit, secret: SECRET })
+  await node(t, { port: 0, insecure: true }, { admit })
+  await node(t, {}, { admit })
+})
+
 tlsTest('a listener with TLS requires a secret too, unless it requires client certificates', (t, ours) => {
   t.true(needsSecret({ ...routable, tls: ours }))
   t.false(needsSecret({ ...routable, tls: { ...ours, requestClientCert: true } }))
@@ -440,8 +454,7 @@ async function connectAndAdd(from: ActorSystem, to: Node): Promise<number> {
 }
 
 function needsSecret(options: WebSocketTransportOptions): boolean {
-  const advertise = 'ws://example.org'
-  return webSocketTransport({ advertise, ...options }).needsSecret === true
+  return webSocketTransport(options).needsSecret === true
 }
 
 const upgrade = [

@@ -7,12 +7,12 @@ import { checkTls, type TlsOptions, type TlsRenewal } from './tls.ts'
 import { isWebSocketUrl } from './web-socket.ts'
 
 export interface WebSocketTransportOptions {
-  /** The port to listen on; 0 for any free one. Default: none, this side only dials. */
-  readonly port?: number
   /**
-   * The interface to listen on. Default: 127.0.0.1, which is reachable only from this machine. For others
-   * `createSystem` requires a `secret`, client certificates by `tls`, or `insecure: true`.
+   * The port to listen on; 0 for any free one. Default: none, this side only dials. With another `host`, `advertise`, `origins`
+   * or `admit`, `createSystem` requires a `secret`, client certificates by `tls`, or `insecure: true`.
    */
+  readonly port?: number
+  /** The interface to listen on. Default: 127.0.0.1, which is reachable only from this machine. */
   readonly host?: string
   /** Whether unknown nodes may connect. Use it only in a network without strangers. Default false. */
   readonly insecure?: boolean

@@ -91,6 +91,7 @@ class Platform {
       NODE_PORT: node.nodePort,
       CONSOLE_PORT: node.consolePort,
       DATA_FOLDER: join(folder, node.name),
+      TROUPE_SECRET: 'a secret of this check',
       SEEDS: this.nodes.map(({ nodePort }) => `ws://127.0.0.1:${nodePort}`).join(),
     }
     const log = openSync(join(folder, `${node.name}.log`), 'a')

@@ -66,10 +66,8 @@ export class OpenListenerError extends TroupeError {
   readonly code = 'OPEN_LISTENER'
 
   constructor(system: string, transport: string) {
-    const ways = 'pass a secret to createSystem, require client certificates, or listen on loopback'
-    super(
-      `${system}: the ${transport} transport would accept unauthenticated connections; ${ways} (or set insecure: true)`,
-    )
+    const ways = 'pass a secret to createSystem, or require client certificates'
+    super(`${system}: the ${transport} transport would accept strangers as nodes; ${ways} (or set insecure: true)`)
   }
 }
 

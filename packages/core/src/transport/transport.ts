@@ -12,6 +12,8 @@ export interface Transport {
    * Default false.
    */
   readonly needsSecret?: boolean
+  /** Whether it accepts connections without authentication, if only on loopback. Then `admit` needs a `secret`. Default false. */
+  readonly isUnguarded?: boolean
   /**
    * Starts to accept links, if this transport can. Called once, before any `dial`.
    *

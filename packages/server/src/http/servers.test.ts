@@ -466,7 +466,11 @@ test('a node without a secret has the issuer of a proof verify it', async (t) =>
   for (const name of ['a', 'b']) {
     const shop = new Shop()
     const options = { name, log: false, admit, expose: shop.expose, transport: webSocketTransport({ port: 0 }) }
-    const system = await createSystem({ ...options, seeds: systems.map(({ address }) => address) })
+    const system = await createSystem({
+      ...options,
+      secret: 'x'.repeat(16),
+      seeds: systems.map(({ address }) => address),
+    })
     t.teardown(() => system.stop())
     systems.push(system)
   }

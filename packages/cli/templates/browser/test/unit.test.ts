@@ -15,6 +15,7 @@ test('a tab sees what another one writes, once, and another visitor does not', a
   const server = await createSystem({
     name: 'server',
     transport,
+    secret: crypto.randomUUID(),
     membership: true,
     admit: ({ token }) => callerOf(token),
     expose,

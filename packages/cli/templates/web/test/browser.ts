@@ -99,6 +99,7 @@ export async function startApp(
       SEEDS: count > 1 ? seeds.join() : '',
       NODE_PORT: `${nodePorts[i]}`,
       ADVERTISE: '',
+      TROUPE_SECRET: 'the secret of this test',
       CONSOLE_PORT: `${consolePort}`,
       CONSOLE_TOKEN: '',
     }

@@ -709,7 +709,15 @@ slowTest('callers, streams, presence, revocation and a running job span two node
   const admit = ({ token }) => ({ id: token })
   for (const name of 'ab') {
     const [engine, transport] = [postgres(poolOf(), { schema }), webSocketTransport({ port: 0 })]
-    const system = await createSystem({ name, transport, membership: engine.membership, admit, expose, log: false })
+    const system = await createSystem({
+      name,
+      transport,
+      secret: 'x'.repeat(16),
+      membership: engine.membership,
+      admit,
+      expose,
+      log: false,
+    })
     t.teardown(() => system.stop())
     store(system, { engine })
     const rooms = entities(system, room(name === 'b'), { shards: 1 })
