@@ -32,7 +32,7 @@ export function startCaches(node: SimulatedNode, site: Site): Ref<Cache<number>>
   }
   if (layout !== 'distributed') {
     const connection = { client: site.redis.connect(node), runtime: node.runtime }
-    const redis = new RedisStore(connection)
+    const redis = new RedisStore({ ...connection, namespace: 'cache:' })
     const store = layout === 'tiered' ? tiered({ maxEntries }, redis) : redis
     return system.spawn(cache<number>(store, options), { name: 'front' })
   }

@@ -16,8 +16,8 @@ export interface MemcachedClient {
 export interface MemcachedStoreOptions extends ServerStoreOptions {
   /** A client of memjs, or an object with the same three methods. */
   readonly client: MemcachedClient
-  /** The prefix of all keys, at most 100 letters, digits and `._:-`. Default `cache:`. */
-  readonly namespace?: string
+  /** The prefix of all keys, at most 100 letters, digits and `._:-`. Caches of different data need different ones. */
+  readonly namespace: string
 }
 
 /** The server takes a longer time for a date. */
@@ -37,10 +37,12 @@ export class MemcachedStore<V = unknown> extends ServerStore<V> {
   /** @throws {InvalidOptionError | UnknownOptionError} */
   constructor(options: MemcachedStoreOptions) {
     const isNamespace = (value: unknown): string | null =>
-      /^[\w.:-]{1,100}$/.test(String(value)) ? null : '1 to 100 letters, digits and ._:-'
+      typeof value === 'string' && /^[\w.:-]{1,100}$/.test(value)
+        ? null
+        : 'a name for the data of this cache, of 1 to 100 letters, digits and ._:-'
     const client = is.objectWith('a memjs client', 'get', 'set', 'delete')
-    requireOptions('MemcachedStore', options, { client }, { ...serverStoreChecks, namespace: isNamespace })
-    super('memcached', new MemcachedServer(options.client, options.namespace ?? 'cache:'), options)
+    requireOptions('MemcachedStore', options, { client, namespace: isNamespace }, serverStoreChecks)
+    super('memcached', new MemcachedServer(options.client, options.namespace), options)
   }
 }
 

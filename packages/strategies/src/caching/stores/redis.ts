@@ -12,12 +12,11 @@ export type { RedisClient }
 export interface RedisStoreOptions extends ServerStoreOptions {
   /** A client of ioredis, iovalkey or `redis`, for one server or a Redis Cluster. You connect and close it. */
   readonly client: RedisClient | NodeCluster
-  /**
-   * The prefix of all keys. Caches with different values need different ones, which may begin alike. Default `cache:`.
-   */
-  readonly namespace?: string
+  /** The prefix of all keys. Caches of different data need different ones, which may begin alike. */
+  readonly namespace: string
 }
 
+const NAMESPACE = 'a name for the data of this cache, such as "products"'
 /** The number of keys in one step of a scan. */
 const SCAN_COUNT = 1_000
 /** The first byte of each value whose key has the format of {@link RedisServer}. */
@@ -46,7 +45,8 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
       is.objectWith('', 'callBuffer')(value) === null || is.objectWith('', 'sendCommand')(value) === null
         ? null
         : 'an ioredis, iovalkey or redis client'
-    requireOptions('RedisStore', options, { client: isClient }, { ...serverStoreChecks, namespace: is.string })
+    const isNamespace = (value: unknown): string | null => (typeof value === 'string' ? null : NAMESPACE)
+    requireOptions('RedisStore', options, { client: isClient, namespace: isNamespace }, serverStoreChecks)
     super('redis', new RedisServer(options), options)
   }
 }
@@ -77,7 +77,7 @@ class RedisServer implements ValueServer {
   #prolongsBy: 'script' | 'gt' | 'pttl' = 'script'
   #longestMs = 0
 
-  constructor({ client, namespace = 'cache:', runtime = realRuntime() }: RedisStoreOptions) {
+  constructor({ client, namespace, runtime = realRuntime() }: RedisStoreOptions) {
     this.#connection = new Connection(client)
     this.#ids = runtime.ids
     this.#routing = this.#connection.isCluster ? 'proved' : 'unproved'

@@ -136,8 +136,16 @@ for (const engine of [redisEngine, memcachedEngine]) {
 }
 
 test('a store on a server rejects a client that cannot send commands', (t) => {
-  t.throws(() => new RedisStore({ client: {} as Redis }), { instanceOf: InvalidOptionError, message: /ioredis/ })
-  t.throws(() => new MemcachedStore({ client: {} as Memjs }), { instanceOf: InvalidOptionError, message: /memjs/ })
+  t.throws(() => new RedisStore({ client: {} as Redis, namespace: 'a' }), {
+    instanceOf: InvalidOptionError,
+    message: /ioredis/,
+  })
+  const client = { callBuffer() {}, get() {}, set() {}, delete() {} }
+  for (const Store of [RedisStore, MemcachedStore]) t.throws(() => new Store({ client }), { message: /"namespace"/ })
+  t.throws(() => new MemcachedStore({ client: {} as Memjs, namespace: 'a' }), {
+    instanceOf: InvalidOptionError,
+    message: /memjs/,
+  })
 })
 
 redisTest('a client of node-redis works, and one with a key prefix', async (t) => {
@@ -151,7 +159,7 @@ redisTest('a client of node-redis works, and one with a key prefix', async (t) =
 
   const prefixing = new Redis(redisSocket, { keyPrefix: 'an [app]:' })
   t.teardown(() => prefixing.disconnect())
-  const prefixed = new RedisStore({ client: prefixing, ...patient })
+  const prefixed = new RedisStore({ client: prefixing, namespace: 'cache:', ...patient })
   for (const key of ['a', 'b']) await prefixed.set(key, key, NEVER, 0)
   t.is(await prefixed.size(), 2)
   await prefixed.clear()
@@ -161,7 +169,7 @@ redisTest('a client of node-redis works, and one with a key prefix', async (t) =
 redisTest('a store whose client never connects answers in time', async (t) => {
   const lost = new Redis(join(folder, 'nobody.sock'), { retryStrategy: () => 10 }).on('error', () => {})
   t.teardown(() => lost.disconnect())
-  const away = new RedisStore({ client: lost, timeoutMs: 20 })
+  const away = new RedisStore({ client: lost, namespace: 'cache:', timeoutMs: 20 })
 
   t.is(await away.get('a', 0), undefined)
   t.false(await away.set('a', 1, NEVER, 0))
@@ -208,7 +216,9 @@ for (const way of ['a script', 'PEXPIRE GT', 'PTTL'])
       return words.at(-1) === 'GT' && way === 'PTTL' ? client.callBuffer('PEXPIRE') : client.callBuffer(...words)
     }
     const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
-    const ref = system.spawn(cache(new RedisStore({ client: { callBuffer }, ...patient }), { save: () => {} }))
+    const ref = system.spawn(
+      cache(new RedisStore({ client: { callBuffer }, namespace: 'cache:', ...patient }), { save: () => {} }),
+    )
     const lives = Object.entries({ long: 86_400_000, short: 600_000 })
     await Promise.all(lives.map(([key, ttlMs]) => ref.ask('set', { key, value: 1, ttlMs, tags: ['t'] })))
     await ref.ask('set', { key: 'forever', value: 1 })

@@ -9,5 +9,5 @@ type Client = Redis | Cluster | Valkey | ValkeyCluster | RedisClientType | Redis
 type Version6 = redis6.RedisClientType | redis6.RedisClusterType
 
 test('the options of RedisStore accept each client, of a server or a cluster', (t) => {
-  t.truthy((client: Client): RedisStoreOptions => ({ client }))
+  t.truthy((client: Client): RedisStoreOptions => ({ client, namespace: 'a' }))
 })

@@ -46,7 +46,9 @@ async function emptyServer() {
 async function open(t, storeOptions, { wrap = (store) => store, ...options } = {}, troupe = current) {
   const system = await troupe.createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
-  return system.spawn(troupe.cache(wrap(new troupe.RedisStore({ timeoutMs, ...storeOptions })), options))
+  return system.spawn(
+    troupe.cache(wrap(new troupe.RedisStore({ namespace: 'cache:', timeoutMs, ...storeOptions })), options),
+  )
 }
 
 // Costs
@@ -285,7 +287,7 @@ for (const [name, connect] of Object.entries(clusterClients)) {
     t.like(await ref.ask('stats'), { loads: keys.length, entries: keys.length, storeFailures: 0 })
     t.true((await onMasters('DBSIZE')).every((size) => Number(size) > 10))
     // This client may not know the masters yet.
-    await new RedisStore({ client: await connect(), timeoutMs }).clear()
+    await new RedisStore({ client: await connect(), namespace: 'cache:', timeoutMs }).clear()
     t.deepEqual(await onMasters('DBSIZE'), ['0', '0', '0'])
   })
 

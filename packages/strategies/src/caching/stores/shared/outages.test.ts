@@ -37,7 +37,7 @@ async function stage() {
       },
       delete: (key) => call(() => items.delete(key)),
     }
-    const ref = system.spawn(cache(wrap(new MemcachedStore({ client, runtime })), { load }))
+    const ref = system.spawn(cache(wrap(new MemcachedStore({ client, namespace: 'cache:', runtime })), { load }))
     return { link, ref, ask: (...message) => within(runtime, ref.ask(...message)) }
   }
   return { runtime, system, warnings, items, source, open }
