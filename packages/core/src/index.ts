@@ -5,6 +5,7 @@ export { AskError, type AskFailureReason, type AskOptions, type AskOutcome } fro
 export { relayed } from './actor/ask/ask-failure.ts'
 export type { Caller } from './actor/ask/caller.ts'
 export { OfferError, type OfferFailureReason, type OfferOptions } from './actor/ask/offer.ts'
+export { forClients } from './actor/ask/replied.ts'
 export type { AskCycle } from './actor/ask/wait-graph.ts'
 export type { LateReply, SubscribeOptions } from './actor/cell/cell-host.ts'
 export { type ActorInfo, type ActorStatus, inspect } from './actor/cell/inspect.ts'

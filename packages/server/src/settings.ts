@@ -160,7 +160,7 @@ export class Settings {
     throw this.invalid('ROW_MEMORY_MIB', 'a number of MiB, such as 256, or "all"', text)
   }
 
-  /** The options of `createSystem` that development mode replaces. */
+  /** The options of `createSystem` whose defaults differ in development mode. */
   development(): { readonly clientErrors?: 'all' } {
     return this.read('NODE_ENV') === 'development' ? { clientErrors: 'all' } : {}
   }

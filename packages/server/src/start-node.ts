@@ -107,7 +107,7 @@ function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): rea
 function planLocalNode(settings: Settings, options: Partial<CreateSystemOptions>): Plan {
   const console = settings.console()
   return {
-    system: { name: settings.name(`${hostname()}-${process.pid}`), ...options, ...settings.development() },
+    system: { name: settings.name(`${hostname()}-${process.pid}`), ...settings.development(), ...options },
     warnings: settings.warnings(),
     console,
     explain: (error) => listenError(error, 'CONSOLE_PORT', console),

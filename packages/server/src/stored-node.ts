@@ -47,8 +47,8 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...(seeds.length > 0 && { seeds, membership: true }),
       ...{ [HAS_STATED_SEEDS]: true },
       ...(secret !== undefined && { secret }),
-      ...options,
       ...settings.development(),
+      ...options,
     },
     warnings: [...settings.warnings(), ...membershipWarnings(node)],
     prepare: async (system) => {

@@ -119,7 +119,7 @@ export function protocol<P extends ProtocolShape<P>>(id: string): Protocol<P> {
 export interface Deferred<T> {
   /** Answers the ask. Only the first answer counts; answering a `tell` does nothing. */
   resolve(value: T): void
-  /** Answers the ask with an error, without failing this actor. */
+  /** Answers the ask with an error, without failing this actor. A client reads it only if it is marked with `forClients`. */
   reject(error: unknown): void
 }
 

@@ -30,7 +30,11 @@ export interface RefParts {
 export type ResolveRef = (parts: RefParts) => AnyRef
 
 /** Called for each ref in an encoded value, sometimes twice. */
-export type NoteRef = (parts: RefParts) => void
+export interface NoteRef {
+  (parts: RefParts): void
+  /** Replaces the addresses of nodes, for a client that must not learn them. */
+  aliasOf?: (address: string) => string
+}
 
 /** Encodes and decodes values for one node. Nodes of one process share no state of it. */
 export class Cbor implements RefForm {
@@ -216,7 +220,7 @@ export function piecesLeaving(ref: ActorRef<never>, note: NoteRef | null): reado
   const wire = ref instanceof ClusterRef ? ref.toClient() : ref.toWire()
   const [address, nodeUid, path, uid] = wire
   note({ address, nodeUid, path, uid })
-  return wire
+  return note.aliasOf === undefined ? wire : [note.aliasOf(address), nodeUid, path, uid]
 }
 
 function refuseRef(): never {

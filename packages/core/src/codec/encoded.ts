@@ -25,6 +25,8 @@ export class SharedPayload<T = unknown> {
   /** Number of waiting messages with this payload. While there are any, it is in memory once. */
   waiting = 0
   #encoded: Encoded | null = null
+  /** The encoding for clients that get no addresses, if the payload has refs. */
+  #withoutAddresses: Encoded | null = null
   #tooLarge: FrameTooLargeError | null = null
   readonly #refs: RefParts[] = []
 
@@ -50,7 +52,9 @@ export class SharedPayload<T = unknown> {
     this.#encoded ??= this.#encode(cbor, message)
     // Each receiver is given the refs in it.
     if (note !== null) for (const parts of this.#refs) note(parts)
-    return this.#encoded
+    if (note?.aliasOf === undefined || this.#refs.length === 0) return this.#encoded
+    this.#withoutAddresses ??= cbor.encodePartNoting(this.payload, message, note)
+    return this.#withoutAddresses
   }
 
   #encode(cbor: Cbor, message: string): Encoded {

@@ -89,7 +89,7 @@ export interface Publisher<T> extends Observer<T> {
   readonly observers: number
   /** Sends a value to every observer: one message each, in order. */
   next(value: T): void
-  /** Ends the output with an error, but not the actor. Later observers get the error too. */
+  /** Ends the output with an error, but not the actor. Later observers get it too, and clients only if it is marked with `forClients`. */
   error(error: unknown): void
   /** Completes the output, but does not stop the actor. For later observers it completes at once. */
   complete(): void
@@ -277,14 +277,21 @@ class OutputPublisher implements Publisher<unknown> {
   #dismiss(observer: Observing, end: End): void {
     this.#observers.delete(observer.ref.id)
     if (observer.isNumbered) this.#kept.ended.set(observer.ref.id, observer)
-    observer.end(end)
+    this.#tellEnd(observer, end)
+  }
+
+  #tellEnd(observer: Observing, end: End): void {
+    const subject = `output "${this.#name}" of ${this.#ctx.self.path}`
+    observer.end(end === 'complete' ? end : (innerRef(observer.ref).errorFor?.(end, subject) ?? end))
   }
 
   /** @returns for a numbered subscription, the uid of the actor that sends a total when it terminates */
   #handle({ step, observer, asked }: OutputRequest<unknown>): number | typeof FORWARDED | undefined {
     if (observer === null) return void this.#changed()
     if (step === 'join') {
-      const { self } = this.#ctx
+      const { self, caller } = this.#ctx
+      // A client could otherwise make an output send unlisted messages to an actor of the server.
+      if (caller !== null && innerRef(observer).isOfClient !== true) return undefined
       const isNumbered = innerRef(observer).nodeUid !== innerRef(self).nodeUid
       const isForwarded = asked !== identityOf(self)
       if (isForwarded) introduce(self, observer)
@@ -304,7 +311,7 @@ class OutputPublisher implements Publisher<unknown> {
     const known = this.#observers.get(ref.id) ?? this.#kept.ended.get(ref.id)
     if (known?.isNumbered) known.sendTotal()
     if (known !== undefined) return
-    if (this.#ending !== null) return void observer.end(this.#ending)
+    if (this.#ending !== null) return void this.#tellEnd(observer, this.#ending)
     // First, because it throws in a thread.
     this.#watch(ref)
     this.#observers.set(ref.id, observer)
@@ -332,8 +339,14 @@ class OutputPublisher implements Publisher<unknown> {
   }
 }
 
+/** The members of a ref to an actor of another node or client. */
+interface OfPeer {
+  readonly isOfClient: boolean
+  errorFor(error: Error, subject: string): Error
+}
+
 /** The refs of both runtimes have the members of `ActorRef`. */
-export function innerRef(ref: AnyRef): ActorRef<never> {
+export function innerRef(ref: AnyRef): ActorRef<never> & Partial<OfPeer> {
   return ref as ActorRef<never>
 }
 
@@ -344,7 +357,7 @@ export function identityOf(ref: AnyRef): string {
 }
 
 function introduce(publisher: AnyRef, observer: AnyRef): void {
-  const { isOfClient }: { readonly uid: number; readonly isOfClient?: boolean } = innerRef(observer)
+  const { isOfClient } = innerRef(observer)
   const actual = { identity: identityOf(publisher), ref: isOfClient === true ? null : publisher }
   ;(observer as Ref<ForwardedObserver>).tell('publisher', actual)
 }

@@ -1,5 +1,6 @@
 import { actor } from '../actor/actor.ts'
 import { AskError } from '../actor/ask/ask.ts'
+import { forClients } from '../actor/ask/replied.ts'
 import type { LateReply } from '../actor/cell/cell-host.ts'
 import type { Actor, SpawnOptions } from '../actor/context.ts'
 import { type Deferred, type Protocol, protocol } from '../actor/protocol.ts'
@@ -960,7 +961,7 @@ function subjectOf(gate: Gate): Actor<Subject> {
         await null
         context.replyError(boom())
       },
-      refuseDeferred: () => context.reply<void>().reject(boom()),
+      refuseDeferred: () => context.reply<void>().reject(forClients(boom())),
       refuseBusy: () => {
         context.replyError(new MailboxFullError('/busy'))
       },

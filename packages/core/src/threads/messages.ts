@@ -1,7 +1,7 @@
 /** The messages that a proxy and its thread exchange over a port. Each one is cloned alone, so two requests share nothing. */
 import type { OfferFailureReason } from '../actor/ask/offer.ts'
 import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
-import { isDeclined, markDeclined } from '../actor/ask/replied.ts'
+import { isDeclined, isReplied, markDeclined, markReplied } from '../actor/ask/replied.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { LogLevel } from '../actor/logger.ts'
 import type { AnyRef } from '../actor/ref.ts'
@@ -82,6 +82,7 @@ export interface ErrorFields {
   readonly code: string | null
   readonly retryable: boolean
   readonly isDeclined: boolean
+  readonly isReplied: boolean
   readonly causes: string | undefined
 }
 
@@ -89,11 +90,12 @@ export function errorFields(error: unknown): ErrorFields {
   const isWrapped = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
   const texts = isWrapped ? { message: error.message, name: error.causeName, code: error.causeCode } : textsOf(error)
   const causes = packCauses(isWrapped ? error.cause : error) ?? undefined
-  return { ...texts, retryable: isRetryable(error), isDeclined: isDeclined(error), causes }
+  return { ...texts, retryable: isRetryable(error), isDeclined: isDeclined(error), isReplied: isReplied(error), causes }
 }
 
-export function errorOf({ message, name, code, retryable, isDeclined, causes }: ErrorFields): ReplyError {
+export function errorOf({ message, name, code, retryable, isDeclined, isReplied, causes }: ErrorFields): ReplyError {
   const error = new ReplyError(message, name, code, unpackCauses(causes), retryable)
+  if (isReplied) markReplied(error)
   return isDeclined ? markDeclined(error) : error
 }
 
@@ -181,7 +183,8 @@ export function conclude(
       origin.markHandled?.()
       if (reason === 'refused') return void origin.fail(errorOf(fields), reason)
       const { message, name, code, causes } = fields
-      return void origin.fail(new ActorFailedError(asked.path, message, name, code, unpackCauses(causes)), reason)
+      const error = new ActorFailedError(asked.path, message, name, code, unpackCauses(causes))
+      return void origin.fail(fields.isReplied ? markReplied(error) : error, reason)
     }
     case 'abandoned': {
       const [, , reason, cause] = outcome

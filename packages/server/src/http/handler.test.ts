@@ -1,7 +1,7 @@
 // Tests of `httpHandler` through `Request` and `Response`, on virtual time.
 import { inspect } from 'node:util'
 import * as api from '@opentelemetry/api'
-import { actor, bounded, createSystem, protocol, relayed, traceWith } from '@troupe/core'
+import { actor, bounded, createSystem, forClients, protocol, relayed, traceWith } from '@troupe/core'
 import { WORK_OPTIONS } from '@troupe/core/internal'
 import { entities, entitiesOf, entity, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
@@ -237,7 +237,7 @@ test('a refusal with Retry-After leaves its key free, also after a deferred repl
       payLater: (fields) => {
         if (++calls > 1) return 'paid'
         const reply = ctx.reply()
-        system.after(10, () => reply.reject(errorOf(fields)))
+        system.after(10, () => reply.reject(forClients(errorOf(fields))))
         return reply
       },
     }

@@ -90,7 +90,11 @@ export function problemOf(system: ActorSystem, thrown: unknown, subject: string,
   if (error instanceof Problem) return details(STATUSES.get(error.code)!, error.code, error.message, outcome)
   if (error instanceof AccessError) return shown(error, outcome)
   if (error instanceof AskError) return ofAsk(system, error, subject)
-  if (isReplied(error)) return shown(error, 'isPartial' in error ? 'unknown' : 'failed')
+  if (isReplied(error))
+    return shown(
+      internalsOf(system).hiddenErrors.forClient(error, subject),
+      'isPartial' in error ? 'unknown' : 'failed',
+    )
   return { ...details(isRetryable(error) ? 503 : 500, 'INTERNAL', '', outcome), ...hidden(system, error, subject) }
 }
 

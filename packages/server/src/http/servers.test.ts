@@ -536,10 +536,17 @@ async function started(t, options = {}, env = {}) {
   return { system, shop, url: `http://127.0.0.1:${port}/troupe` }
 }
 
+slowTest('the option clientErrors wins over NODE_ENV', async (t) => {
+  const { system, shop, url } = await started(t, { clientErrors: 'replied' }, { NODE_ENV: 'development' })
+  shop.join(system)
+  const board = httpClient(url, { token: 'ada' }).entities(Board).get('ada')
+  await t.throwsAsync(board.ask('leak'), { message: /^internal error/ })
+})
+
 slowTest(
   'startServer mounts the handler, shows errors in development, and ends event streams at its stop',
   async (t) => {
-    const { system, shop, url } = await started(t, { clientErrors: 'replied' }, { NODE_ENV: 'development' })
+    const { system, shop, url } = await started(t, {}, { NODE_ENV: 'development' })
     shop.join(system)
     const board = httpClient(url, { token: 'ada' }).entities(Board).get('ada')
     await t.throwsAsync(board.ask('leak'), { message: `cannot connect to ${SECRET}` })

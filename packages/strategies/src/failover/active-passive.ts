@@ -13,7 +13,7 @@ import {
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
-import { inFrontOf, relay } from '@troupe/core/hooks/internal'
+import { builtIn, inFrontOf, relay } from '@troupe/core/hooks/internal'
 import { is, requireOptions } from '@troupe/core/internal'
 import { type AnyProtocol, refuse } from '../relay.ts'
 
@@ -82,7 +82,7 @@ export function activePassive(options: ActivePassiveOptions<AnyProtocol>): Actor
     { supervise: alwaysResume },
   )
   // The service exists only while the candidate is active.
-  return inFrontOf([], definition)
+  return builtIn(inFrontOf([], definition))
 }
 
 /** Allows for the loss of two renewals in a row, and for a garbage collection of a second. */

@@ -1,5 +1,5 @@
 /** Tells the errors that an actor has replied with on purpose from all others, which a server may hide from its clients. */
-import { isInstance, ReplyError, read, toError } from '../../errors.ts'
+import { ActorFailedError, isInstance, ReplyError, read, toError } from '../../errors.ts'
 import { AskError } from './ask.ts'
 import { causesOf, isRelayed } from './ask-failure.ts'
 
@@ -11,17 +11,23 @@ export function markReplied<E extends Error>(error: E): E {
   return error
 }
 
-/** Marks an error that an actor answers with. A failure that is only passed on stays what it was. */
-export function asReplied(value: unknown): Error {
-  const error = toError(value)
-  // The message of an `AskError` repeats that of its cause.
-  const isOwn = isInstance(error, AskError) ? isReplied(error.cause) : !isRelayed(error)
-  return isOwn ? markReplied(error) : error
+/**
+ * Lets clients read an error, as `ctx.replyError` does. Use it where that is not at hand: to reject a deferred reply, to end an
+ * output, or to refuse a message in a replicated actor.
+ *
+ * ```ts
+ * reply.reject(forClients(new Error('sold out')))
+ * ```
+ * @returns the same error
+ */
+export function forClients(error: Error): Error {
+  return markReplied(toError(error))
 }
 
-/** Looks through the `ReplyError` in which an asker gets the error. */
+/** Looks through the wrapper in which an asker gets the error. */
 export function isReplied(error: unknown): boolean {
-  return replied.has(error as Error) || (isInstance(error, ReplyError) && replied.has(read(error, 'cause') as Error))
+  const isWrapper = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
+  return replied.has(error as Error) || (isWrapper && replied.has(read(error, 'cause') as Error))
 }
 
 const declined = /* @__PURE__ */ new WeakSet<Error>()
@@ -32,10 +38,17 @@ export function markDeclined<E extends Error>(error: E): E {
   return error
 }
 
-/** Marks the argument of `ctx.replyError`. */
-export function asDeclined(value: unknown): Error {
-  const error = asReplied(value)
-  return isInstance(error, AskError) || isRelayed(error) ? error : markDeclined(error)
+/**
+ * Marks the argument of `ctx.replyError`. A failure that is only passed on stays what it was.
+ *
+ * @param isBuiltIn Troupe's own actors answer with whatever a loader, a state machine or a disk has thrown
+ */
+export function asDeclined(value: unknown, isBuiltIn = false): Error {
+  const error = toError(value)
+  const isAsk = isInstance(error, AskError)
+  // The message of an `AskError` repeats that of its cause.
+  if (!isBuiltIn && (isAsk ? isReplied(error.cause) : !isRelayed(error))) markReplied(error)
+  return isAsk || isRelayed(error) ? error : markDeclined(error)
 }
 
 /** Looks through the errors of all asks that have passed the refusal on. */

@@ -299,7 +299,7 @@ export class Incarnation implements Context<AnyProtocol> {
     this.check('replyError')
     return this.answer('replyError', (message) => {
       markHandledBy(this.#cell, message.origin)
-      if (message.origin !== null) refuse(message.origin, asDeclined(error))
+      if (message.origin !== null) refuse(message.origin, asDeclined(error, isBuiltIn(this.#cell)))
       message.origin = null
     })
   }

@@ -8,7 +8,6 @@ import { type AskOptions, IN_PLACE_OF } from '../ask/ask.ts'
 import { failFor, refuse } from '../ask/ask-failure.ts'
 import { LateAnswers } from '../ask/late-answers.ts'
 import { askIn, isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
-import { asReplied } from '../ask/replied.ts'
 import type { Logger } from '../logger.ts'
 import { type Deferred, StandsForAnswer } from '../protocol.ts'
 import type { ActorRef } from '../ref.ts'
@@ -298,7 +297,7 @@ export class OwedReply extends StandsForAnswer implements Deferred<unknown> {
   reject(error: unknown): void {
     const origin = this.#take()
     markHandledBy(this.#cell, origin)
-    if (origin !== null) refuse(origin, asReplied(error))
+    if (origin !== null) refuse(origin, error)
   }
 
   fail(error: Error): void {

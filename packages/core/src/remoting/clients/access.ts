@@ -66,8 +66,9 @@ export class Access {
   relayOf: (target: Pick<LocalTarget, 'ref' | 'path'>) => Relay | null = () => null
   /** Called after `replace`. */
   readonly listeners: Set<() => void> = new Set()
+  /** Whether the node has `admit`. */
+  readonly hasCallers: boolean
   #rules: ReadonlyMap<string, Rules | null>
-  readonly #hasCallers: boolean
   readonly #protocolsOf: (ref: ActorRef<never>) => readonly string[]
 
   /** @param protocolsOf the ids under which an actor is registered */
@@ -77,7 +78,7 @@ export class Access {
     protocolsOf: (ref: ActorRef<never>) => readonly string[],
   ) {
     this.#rules = rules
-    this.#hasCallers = hasCallers
+    this.hasCallers = hasCallers
     this.#protocolsOf = protocolsOf
   }
 
@@ -94,7 +95,7 @@ export class Access {
 
   /** Whether clients have a caller, or any protocol has rules. */
   get isRestricted(): boolean {
-    return this.#hasCallers || [...this.#rules.values()].some((rules) => rules !== null)
+    return this.hasCallers || [...this.#rules.values()].some((rules) => rules !== null)
   }
 
   /** The messages that `expose` lists for a protocol. @returns null if it is exposed without rules */
@@ -110,7 +111,7 @@ export class Access {
    */
   check(caller: Caller | null, target: LocalTarget, relay: Relay | null, sent: Call): Verdict | Promise<Verdict> {
     // A node that dials a client does not call `admit`.
-    if (caller === null && this.#hasCallers) return denied('only clients that dial the server are admitted')
+    if (caller === null && this.hasCallers) return denied('only clients that dial the server are admitted')
     const rules = this.#rulesOf(target, relay, sent.name)
     if (rules === null) return sent
     const call = relay?.unpack(sent.name, sent.payload) ?? sent
@@ -143,14 +144,14 @@ export class Access {
 
   /** An actor with several exposed protocols accepts the messages of each. @returns null if it accepts all, which needs a node without `admit` */
   #rulesOf(target: LocalTarget, relay: Relay | null, name: string): Rules | null {
-    if (relay !== null && this.#hasCallers) return this.#rules.get(relay.id) ?? CLOSED
+    if (relay !== null && this.hasCallers) return this.#rules.get(relay.id) ?? CLOSED
     if (relay !== null && this.#rules.has(relay.id)) return this.#rules.get(relay.id) ?? null
     // An entity whose type has no `entitiesOf` is an actor like any other.
     const own = relay?.protocol ?? protocolOf(target.ref)
     const ids = [...this.#protocolsOf(target.ref), ...(own === null ? [] : [own])]
     const all = ids.flatMap((id) => this.#rules.get(id) ?? [])
-    if (this.#hasCallers && own?.startsWith('troupe.producer.')) all.push(OF_PRODUCER)
-    return all.find(({ messages }) => messages.has(name)) ?? all[0] ?? (this.#hasCallers ? CLOSED : null)
+    if (this.hasCallers && own?.startsWith('troupe.producer.')) all.push(OF_PRODUCER)
+    return all.find(({ messages }) => messages.has(name)) ?? all[0] ?? (this.hasCallers ? CLOSED : null)
   }
 }
 

@@ -1,6 +1,8 @@
 // Tests of `admit`, `ctx.caller`, the rules of `expose`, sessions and rate limits, with actors.
-import { actor, alwaysResume, bounded, exposed, InvalidOptionError, protocol } from '@troupe/core'
+import { actor, alwaysResume, bounded, exposed, forClients, InvalidOptionError, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
+import { consumer, producer } from '@troupe/core/cluster'
+import { observe, output } from '@troupe/core/rx'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { cbor, clientOf, Kind } from '../../testing/network/raw-peer.ts'
@@ -352,6 +354,55 @@ test('with admit, an actor without a rule accepts nothing until it is registered
   t.deepEqual(seen, [])
   server.system.register(Desk, other)
   t.deepEqual(await world.during(given.ask('say', 1)), ['ada', 1])
+})
+
+test('a client may confirm the messages of a producer, but not send through it', async (t) => {
+  const { world, server, visit } = await setUp(t, {}, () => actor(Desk, () => ({ open: begin })))
+  const begin = (to) => (sender = server.system.spawn(producer({ id: 'server', consumer: to })))
+  let sender = null
+  const [ada, got] = [await visit('ada', { role: 'client' }), []]
+  const target = ada.system.spawn(actor('sink', () => ({ put: (n) => got.push(n) })))
+  const given = await ada.ask('open', ada.system.spawn(consumer({ target, message: 'put' })))
+  t.is(await world.during(given.ask('send', 1).catch(codeOf)), 'ACCESS_DENIED')
+  await world.during(sender.ask('send', 2))
+  await world.time.advance(100)
+  t.deepEqual(got, [2])
+})
+
+test('an output sends a client only the errors that are meant for it, and sends nothing to a ref that it names', async (t) => {
+  const sensor = (seen) =>
+    actor(Desk, (ctx) => {
+      const [open, late] = [output(ctx, 'open'), output(ctx, 'late')]
+      const say = () => {
+        open.next('value')
+        open.error(new Error('the password is wrong'))
+        late.error(forClients(new Error('closed')))
+      }
+      return {
+        open: open.handler,
+        late: late.handler,
+        say,
+        next: () => seen.push('next'),
+        item: () => seen.push('item'),
+      }
+    })
+  const { world, seen, log, visit } = await setUp(t, {}, sensor)
+  const ada = await visit('ada', { role: 'client' })
+  const errors = []
+  const watch = (name) =>
+    observe(ada.system, ada.found, name).subscribe({ error: (error) => errors.push(error.message) })
+  watch('open')
+  await ada.ask('open', { step: 'join', observer: ada.found })
+  await world.time.advance(10)
+  await ada.ask('say')
+  for (const name of ['open', 'late']) watch(name)
+  await world.time.advance(100)
+  t.deepEqual(
+    errors.map((text) => text.split(';')[0]),
+    ['internal error', 'internal error', 'closed'],
+  )
+  t.regex(log.join(), /output "open" of .* failed/)
+  t.deepEqual(seen, [])
 })
 
 test('a slow allow keeps the order of its client, and delays no other client', async (t) => {

@@ -1,6 +1,15 @@
-import { isReplied } from '../../actor/ask/replied.ts'
+import { isReplied, markReplied } from '../../actor/ask/replied.ts'
 import type { Logger } from '../../actor/logger.ts'
-import { isInstance, isOverloaded, isRetryable, ReplyError, TroupeError, textsOf } from '../../errors.ts'
+import {
+  ActorFailedError,
+  isInstance,
+  isOverloaded,
+  isRetryable,
+  ReplyError,
+  read,
+  TroupeError,
+  textsOf,
+} from '../../errors.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { AccessError } from './access.ts'
 
@@ -43,7 +52,10 @@ export class HiddenErrors {
 
   /** The error as a client may see it. @param subject names the failed request in the log */
   forClient(error: Error, subject: string): Error {
-    if (this.showsAll || isReplied(error) || isOverloaded(error) || isInstance(error, AccessError)) return error
+    // An error of the application may have the code of an overload too.
+    const isShed = isOverloaded(error) && read(error, 'causeName') === 'Overloaded'
+    if (this.showsAll || isShed || isInstance(error, AccessError)) return error
+    if (isReplied(error)) return withoutAddresses(error)
     return new InternalError(this.#idOf(error, subject), isRetryable(error))
   }
 
@@ -60,6 +72,19 @@ export class HiddenErrors {
     this.#log().error(`${subject} failed, and a client got the error id ${id}`, originalOf(error))
     return id
   }
+}
+
+/** The address of a node, where the failure of an ask, an offer or a handler names an actor. */
+const ADDRESS = /(?<=" to |^|: )[a-z][a-z\d+.-]*:\/\/\S*?(?=\/(?:user|system|entities)\/\S*(?::| failed:) )/g
+
+/** A handler may reply with the failure of its own ask, or quote it. */
+function withoutAddresses(error: Error): Error {
+  const { message, name, code } = textsOf(error)
+  const text = message.replace(ADDRESS, '')
+  if (text === message) return error
+  const isWrapper = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
+  const [causeName, causeCode] = isWrapper ? [error.causeName, error.causeCode] : [name, code]
+  return markReplied(new ReplyError(text, causeName, causeCode, undefined, isRetryable(error)))
 }
 
 /** The stack of a `ReplyError` has only frames of Troupe. Its cause is the error that the handler threw. */

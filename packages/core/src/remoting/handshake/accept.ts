@@ -5,7 +5,7 @@ import { type Admit, admitted, isRevoked, type Revoked } from '../clients/admiss
 import { callerHashOf, signInOf } from '../clients/sign-in.ts'
 import type { RemotingSettings } from '../context.ts'
 import type { Association } from '../peers/association.ts'
-import { returnedUid } from '../peers/peer.ts'
+import { aliasOf, returnedUid } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { commonFeatures, commonVersion, versionRange } from '../wire/dialect.ts'
 import type { Connection, GreetingHandler } from './connection.ts'
@@ -233,6 +233,7 @@ export class Acceptor {
       messageBytes,
       frameBytes,
       ...introductions.self,
+      ...(callerHash !== undefined && { address: aliasOf(introductions.self.address) }),
       ...(isClient ? {} : { rules: rules ?? '' }),
       ...(isClient && known === null && { isNew: true }),
       ...(uid !== hello.uid && { session: uid }),
@@ -297,7 +298,12 @@ export class Acceptor {
       return this.#refusal('protocol', `${name} speaks protocol ${ours}, ${hello.name} speaks ${versionRange(hello)}`)
     }
     // A misdirected dial must not replace a link, or join two clusters. It may repair the link of a peer.
-    if (address !== '' && (hello.seeks ?? address) !== address && this.#known(hello)?.connected !== false) {
+    if (
+      hello.role !== 'client' &&
+      address !== '' &&
+      (hello.seeks ?? address) !== address &&
+      this.#known(hello)?.connected !== false
+    ) {
       const why = `${hello.seeks} leads to ${name}, which advertises ${address}; if this lasts, check the name server`
       return this.#refusal('misdirected', why)
     }

@@ -294,7 +294,8 @@ function causeOf(error: Error, reason: WireReason, marksReplies: boolean, sendsC
   )
   const [causeName, causeCode] = isWrapped ? [error.causeName, error.causeCode] : [name, code]
   const texts = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)] as const
-  const flags = reason === 'refused' ? flagsOf(error, marksReplies) : 0
+  const isMeant = reason === 'handler' && marksReplies && isReplied(error)
+  const flags = reason === 'refused' ? flagsOf(error, marksReplies) : isMeant ? REPLIED : 0
   const causes = sendsCauses ? packCauses(isWrapped ? error.cause : error) : null
   if (causes !== null) return [...texts, flags, causes]
   return flags === 0 ? [...texts] : [...texts, flags]
@@ -317,8 +318,10 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   const [, , reason, message, causeName, causeCode, flags = 0, causes] = failure
   const options = unpackCauses(causes)
   const detail = reason.slice(reason.indexOf(':') + 1)
-  if (reason === 'handler')
-    return void origin.fail(new ActorFailedError(target, message, causeName, causeCode, options), reason)
+  if (reason === 'handler') {
+    const error = new ActorFailedError(target, message, causeName, causeCode, options)
+    return void origin.fail((flags & REPLIED) === 0 ? error : markReplied(error), reason)
+  }
   const cause = new ReplyError(message, causeName, causeCode, options, (flags & RETRYABLE) !== 0)
   if ((flags & REPLIED) !== 0) markReplied(cause)
   if ((flags & DECLINED) !== 0) markDeclined(cause)

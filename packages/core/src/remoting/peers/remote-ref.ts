@@ -56,6 +56,11 @@ export class RemoteRef<P> extends ActorRef<P> {
     return this.#known?.peer.role === 'client'
   }
 
+  /** The error as this actor may see it. @param subject names its source in the log */
+  errorFor(error: Error, subject: string): Error {
+    return this.isOfClient ? this.#remoting.node.hiddenErrors.forClient(error, subject) : error
+  }
+
   get timers(): TimerQueue {
     return this.#remoting.node.timers
   }

@@ -4,7 +4,7 @@ import { type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
 import type { RemotingContext } from '../context.ts'
 import type { To } from '../wire/envelopes.ts'
-import { firstUidOf, type Peer } from './peer.ts'
+import { aliasOf, firstUidOf, type Peer } from './peer.ts'
 
 /** The uid of no actor. Messages to a ref with it are dead letters. */
 export const NOBODY: number = -1
@@ -31,8 +31,8 @@ export class PeerScope implements RefEncoder {
   /** Sets the peer, which has introduced itself. */
   introduced(peer: Peer): void {
     this.#peer = peer
-    if (peer.role === 'client') this.#given ??= new GivenRefs(peer.uid)
-    else this.#given = null
+    this.#given = peer.role === 'client' ? (this.#given ?? new GivenRefs(peer.uid)) : null
+    if (this.#given !== null && this.#remoting.node.access.hasCallers) this.#given.note.aliasOf = aliasOf
   }
 
   /** Whether the peer is a client, or not introduced yet. */
@@ -99,7 +99,7 @@ export class GivenRefs {
   }
 
   /** Records a ref that the client is given. */
-  readonly note = (parts: RefParts): void => {
+  readonly note: NoteRef = (parts) => {
     if (parts.nodeUid === this.#client) return
     const key = keyOf(parts)
     // Maps keep the order of insertion, so a ref that is given again becomes the youngest.

@@ -1,6 +1,6 @@
 // [slow]
 // Tests of the option `clientErrors`, with entities and actors on other nodes than the client's server.
-import { actor, exposed, protocol, relayed } from '@troupe/core'
+import { actor, exposed, forClients, protocol, relayed } from '@troupe/core'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { entitiesOf } from '../api/exposure.ts'
@@ -20,9 +20,9 @@ const vault = (ctx) => {
   return {
     leak,
     refuse: (retryable) => ctx.replyError(refusal(retryable)),
-    later: () => {
+    later: (isAccident) => {
       const reply = ctx.reply()
-      reply.reject(refusal(false))
+      reply.reject(isAccident ? new Error(SECRET) : forClients(refusal(false)))
       return reply
     },
     forward: (name) => ctx.forward(other, name),
@@ -64,6 +64,7 @@ test('with clientErrors: replied, a client gets an accidental error only as a co
 
   assertHidden(t, await ask('a', 'leak'))
   assertHidden(t, await ask('broken', 'refuse'))
+  assertHidden(t, await ask('a', 'later', true))
   for (const way of ['forward', 'relay', 'repeat', 'uncaught']) assertHidden(t, await ask('a', way, 'leak'))
   assertHidden(t, await ask('a', 'uncaught', 'refuse'), 'not enough money')
   for (const _ of ['first', 'stored']) assertHidden(t, await ask('a', 'leak', undefined, { id: 'once' }))

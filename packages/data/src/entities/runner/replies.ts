@@ -1,5 +1,4 @@
 import type { Deferred } from '@troupe/core'
-import { asReplied } from '@troupe/core/hooks/internal'
 import { isOverloaded, spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
@@ -66,7 +65,7 @@ function isNeeded(message: Inbound): boolean {
 
 /** The failure for an error that a handler has replied with. */
 export function refusalOf({ receipt }: Inbound, error: unknown): Failure {
-  const failure = failureOf(asReplied(error))
+  const failure = failureOf(error)
   // This handler has run, so the refusal of another actor is no refusal of its own ask.
   if (failure.outcome === 'not-sent' && isOverloaded(failure.cause))
     return { ...failure, outcome: 'unknown', reason: 'timeout' }

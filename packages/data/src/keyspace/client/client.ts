@@ -1,4 +1,13 @@
-import { type Actor, actor, alwaysResume, type Deferred, type Forwarded, type Protocol, protocol } from '@troupe/core'
+import {
+  type Actor,
+  actor,
+  alwaysResume,
+  type Deferred,
+  type Forwarded,
+  type Protocol,
+  protocol,
+  relayed,
+} from '@troupe/core'
 import type { KeyspaceMessages } from '../../rows/keyspace-messages.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { Reads } from './reads.ts'
@@ -25,7 +34,7 @@ export function keyspaceClient(
         try {
           return begin()
         } catch (error) {
-          return ctx.replyError(error)
+          return ctx.replyError(relayed(error))
         }
       }
       return {

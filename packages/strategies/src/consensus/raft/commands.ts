@@ -1,4 +1,4 @@
-import type { Context, DataCodec, Deferred, Forwarded } from '@troupe/core'
+import { type Context, type DataCodec, type Deferred, type Forwarded, relayed } from '@troupe/core'
 import { FrameTooLargeError, StashFullError } from '@troupe/core/internal'
 import { Acknowledgements } from './acknowledgements.ts'
 import { type ConfigurationChange, changedBy, isLeaving, voteResult } from './core/configuration.ts'
@@ -99,7 +99,9 @@ export class Commands {
     try {
       data = this.#codec.encode(command, this.#maxOperationBytes)
     } catch (error) {
-      return error instanceof FrameTooLargeError ? this.#member.refuse('too-large') : this.#ctx.replyError(error)
+      return error instanceof FrameTooLargeError
+        ? this.#member.refuse('too-large')
+        : this.#ctx.replyError(relayed(error))
     }
     return this.#proposal(this.#core.propose(data.slice()), request)
   }
@@ -133,7 +135,7 @@ export class Commands {
     try {
       if (this.#host !== null && this.#core.role === 'leader') operation = this.#host.prepare(operation)
     } catch (error) {
-      if (this.#machine.outcomeOf(session, sequence) === undefined) return this.#ctx.replyError(error)
+      if (this.#machine.outcomeOf(session, sequence) === undefined) return this.#ctx.replyError(relayed(error))
     }
     return this.#writeUnlessApplied(request, [ONCE, session, sequence, answered, operation])
   }

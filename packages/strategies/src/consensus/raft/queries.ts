@@ -63,7 +63,7 @@ export class Queries {
     try {
       return query()
     } catch (error) {
-      return this.#ctx.replyError(error)
+      return this.#ctx.replyError(relayed(error))
     }
   }
 

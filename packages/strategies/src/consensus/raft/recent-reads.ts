@@ -6,7 +6,8 @@
  *   its own request, on its own clock, so the bound survives pauses, partitions and a deposed leader.
  * - A client sends its floor: the latest state that it has seen, and its last write. The member waits until it has applied both.
  */
-import type { Context, Deferred, Forwarded } from '@troupe/core'
+
+import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
 import { logRetry } from '@troupe/core/internal'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Inner, ReadFloor, RecentAnswer, RecentRead, WriteId } from './group.ts'
@@ -75,7 +76,7 @@ export class RecentReads {
       try {
         return [this.index, this.answer(request.question)]
       } catch (error) {
-        return ctx.replyError(error)
+        return ctx.replyError(relayed(error))
       }
     }
     const untilMs = sinceMs + (ctx.remainingMs ?? 0)
