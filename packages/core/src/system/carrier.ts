@@ -180,6 +180,8 @@ export interface SpawnedActor {
   expect(ref: AnyRef, heldLimits: readonly number[], arrival: number): void
   /** The asks that its pending handler has made, and that are not over. */
   awaitedBy(ref: AnyRef): readonly { readonly target: string; readonly message: string }[]
+  /** Whether the actor has an open ask to a path, from any turn. */
+  asks(ref: AnyRef, path: string): boolean
 }
 
 export const spawnedActor: SpawnedActor = {
@@ -201,6 +203,10 @@ export const spawnedActor: SpawnedActor = {
     for (let ask = newestAsk; ask !== null && pendingTurn !== NO_TURN; ask = ask.older)
       if (ask.turn === pendingTurn) asks.push(ask)
     return asks
+  },
+  asks(ref, path) {
+    for (let ask = cellOf(ref).newestAsk; ask !== null; ask = ask.older) if (ask.target === path) return true
+    return false
   },
 }
 

@@ -332,7 +332,7 @@ export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): 
  *
  * @returns null if no signal can end the ask
  */
-function abortSignalOf(origin: Origin | null): AbortSignal | null {
+export function abortSignalOf(origin: Origin | null): AbortSignal | null {
   const ask = origin && askIn(origin)
   if (ask?.isAbortable !== true) return null
   const controller = new AbortController()

@@ -40,7 +40,7 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
   // 3. Hold the outputs behind the gate. The messages are first, so that on one node the caller's next request finds them handled.
   if (turn.messages !== null) activation.gate.send(turn.messages)
   if (turn.tells !== null) for (const tell of turn.tells) activation.gate.release(tell)
-  if (turn.forward !== null) activation.gate.release(turn.forward)
+  if (turn.forward !== null) activation.gate.release(turn.forward.send)
   // A backup or a compaction may follow the answer immediately.
   const erasure = turn.isForgotten && type.mayHaveAutomaticReplies ? eraseAutomaticReplies(activation, turn) : null
   for (const [message, result] of turn.results) {
@@ -91,6 +91,7 @@ export function answerWhenSaved(message: Inbound, outcome: Outcome | null, after
 export function answerNow(message: Inbound, outcome: Outcome | null): void {
   message.enter('answered')
   message.activation.mailbox.closed()
+  if (message.awaiting !== null) message.activation.shard.drain.handlers.ended(message.awaiting)
   message.answer(outcome)
 }
 
@@ -106,6 +107,16 @@ export function commitOutcome(message: Inbound, outcome: Outcome): void {
   } catch (error) {
     reject(message, { ...failureOf(error), outcome: 'unknown', reason: 'not-serializable' })
   }
+}
+
+/** Saves that a request has had its turn. If the entity moves before the reply, the request is then `unknown`, and does not run again. */
+export function recordDeferral(message: Inbound): void {
+  const { receipt } = message
+  if (message.hasOutcome || receipt?.kind !== 'request' || receipt.record?.isDurable !== false) return
+  const turn = new Turn<Inbound>()
+  turn.results.set(message, 'deferred')
+  turn.recordsDeferral = true
+  startCommit(message.activation, turn)
 }
 
 /** Fails a message without a turn or a write. */

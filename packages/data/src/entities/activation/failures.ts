@@ -28,7 +28,8 @@ export type FailureCause = 'threw' | 'interrupted' | 'no-handler' | 'unusable-ha
 export type Recovery = 'reject' | 'give-up' | 'drop' | 'retry' | { readonly retryMs: number } | 'await-handler'
 
 /** Continues as the kind of the message decides. */
-export function turnFailed(message: Inbound, failure: Failure, cause: FailureCause): void {
+export function turnFailed(message: Inbound, found: Failure, cause: FailureCause): void {
+  const failure = message.truthful(found)
   message.failures++
   const recovery = message.recover(failure, cause)
   if (recovery === 'reject') reject(message, failure)

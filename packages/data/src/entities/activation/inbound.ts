@@ -1,8 +1,10 @@
 import type { Caller } from '@troupe/core'
 import type { Origin } from '@troupe/core/hooks/internal'
+import { isOverloaded } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
+import type { Awaiting } from '../shard/handler-drain.ts'
 import type { Waiting } from '../shard/waiting-work.ts'
 import type { Handled, Receipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
@@ -39,6 +41,10 @@ export abstract class Inbound implements Handled {
   readonly arrival: number | undefined
   /** Whether its sender waits for an answer. */
   isAwaited = false
+  /** Whether a handler has run for it. */
+  isHandled = false
+  /** Its entry in the shard's drain, from its deferral or forward until its answer. */
+  awaiting: Awaiting | null = null
   /** The number of its turns that have failed, or found no handler. */
   failures = 0
   /** The next message in its queue. Only the mailbox sets it. */
@@ -155,6 +161,16 @@ export abstract class Inbound implements Handled {
 
   /** Called before the row records a result for it. */
   recording(): void {}
+
+  /** A failure as its asker may learn it: never `not-sent` after a handler has run. */
+  truthful(failure: Failure): Failure {
+    if (failure.outcome !== 'not-sent' || !this.isHandled || !this.isAwaited) return failure
+    if (isOverloaded(failure.cause)) return { ...failure, outcome: 'unknown', reason: 'timeout' }
+    // An idempotency key tracks the changes of its request, and stays free for a retry if there are none.
+    const { receipt } = this
+    if (receipt?.kind !== 'request' || receipt.id?.isKey !== true) return { ...failure, outcome: 'unknown' }
+    return receipt.record?.isDurable === true ? { ...failure, outcome: 'failed', reason: 'refused' } : failure
+  }
 
   /** Decides how it continues after a turn that has failed. */
   recover(_failure: Failure, _cause: FailureCause): Recovery {

@@ -1,5 +1,13 @@
 import type { AskError, AskOptions, Caller, MessageName, OfferOptions, Payload, Reply } from '@troupe/core'
-import { ClusterRef, callerIn, handOn, type Origin, type PendingAsk, type Watcher } from '@troupe/core/hooks/internal'
+import {
+  abortSignalOf,
+  ClusterRef,
+  callerIn,
+  handOn,
+  type Origin,
+  type PendingAsk,
+  type Watcher,
+} from '@troupe/core/hooks/internal'
 import type { ActorRef } from '@troupe/core/internal'
 import { SystemStoppedError } from '@troupe/core/internal'
 import { HELD_MS } from '../../local/local-data.ts'
@@ -184,8 +192,15 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
       return
     }
     const copy = copyOf(payload)
+    const signal = abortSignalOf(origin)
     this.#types.carrier
-      .ask(this, name, { timeoutMs }, (ask) => this.carry(name, copy, ask.actFor(caller)), false)
+      .ask(
+        this,
+        name,
+        { timeoutMs, ...(signal && { signal }) },
+        (ask) => this.carry(name, copy, ask.actFor(caller)),
+        false,
+      )
       .then(
         (answer) => origin.settle(answer),
         (error: AskError) => handOn(origin, error, error.cause as Error | undefined),

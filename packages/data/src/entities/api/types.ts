@@ -20,6 +20,8 @@ export interface JoinedType {
   readonly region: {
     /** Finds the actor of an entity that runs on this node. */
     actorOf(key: string): ActorRef<never> | null
+    /** Whether a handler or reply in flight on this node waits for the entity with this path. */
+    awaits(path: string): boolean
   }
   /** Finds or spawns the proxy that a client gets in place of a ref. */
   readonly fronts: { of(key: string): ActorRef<never> }

@@ -1,5 +1,5 @@
 import { actor, alwaysResume, type Context, relayed } from '@troupe/core'
-import { type ActorRef, askingFor } from '@troupe/core/internal'
+import { type ActorRef, askingFor, waitingFor } from '@troupe/core/internal'
 import type { EntityTypes } from '../api/types.ts'
 import type { ClientRequest } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
@@ -54,8 +54,9 @@ export class Fronts {
     const entity = this.#types.refTo<Record<string, (payload: unknown) => unknown>>(this.#router.type, key)
     if (timeoutMs === null) return this.#router.tell(entity, name, payload, caller)
     const reply = ctx.reply<unknown>()
+    const waiting = waitingFor(reply, timeoutMs)
     entity
-      .ask(name, payload, askingFor(caller, id === undefined ? { timeoutMs } : { timeoutMs, id }))
+      .ask(name, payload, askingFor(caller, id === undefined ? waiting : { ...waiting, id }))
       .then(reply.resolve, (error) => reply.reject(relayed(error)))
     return reply
   }

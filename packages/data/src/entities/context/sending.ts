@@ -1,6 +1,6 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
 import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
-import type { PendingAsk } from '@troupe/core/hooks/internal'
+import { abortSignalOf, type PendingAsk } from '@troupe/core/hooks/internal'
 import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { commitOutcome } from '../activation/commit.ts'
@@ -18,6 +18,7 @@ import { encoded } from '../turn/limits.ts'
 
 /** A ref of any protocol, including one that selects among other refs. */
 export interface Target {
+  readonly path?: string
   tell(name: string, payload?: unknown): unknown
   ask(name: string, payload?: unknown, options?: object): Promise<unknown>
 }
@@ -138,19 +139,21 @@ export function forward(life: Life, to: Target, { name, payload }: Call): Forwar
   }
   const copy = copyOf(payload)
   const { carrier } = activation.type
+  const signal = abortSignalOf(life.origin)
   // The answer does not depend on the state, so it needs no turn of the actor, and outlives the actor.
   const pass = async (): Promise<Outcome> => {
-    const options = { timeoutMs: inbound.remainingMs()! }
-    const start = (pending: PendingAsk): void => send(life, to as ActorRef<never>, name, copy, pending.actFor(caller))
-    const answer = to instanceof ActorRef ? carrier.ask(to, name, options, start, false) : to.ask(name, copy, options)
+    const options = { timeoutMs: inbound.remainingMs()!, ...(signal && { signal }) }
+    const carry = (pending: PendingAsk): void => send(life, to as ActorRef<never>, name, copy, pending.actFor(caller))
+    const answer = to instanceof ActorRef ? carrier.ask(to, name, options, carry, false) : to.ask(name, copy, options)
     life.countSent(answer, inbound)
     return encodeAnswer(activation, inbound, await answer)
   }
-  life.turnFor('ctx.forward').forward = carrier.bound(() => {
+  const start = carrier.bound(() => {
     void pass()
       .catch((error: AskError) => refusalOf(inbound, relayed(error)))
       .then((outcome) => commitOutcome(inbound, outcome))
   })
+  life.turnFor('ctx.forward').forward = { path: to.path, send: start }
   return Forwarded.instance
 }
 

@@ -117,6 +117,11 @@ export class RegionNode {
     return this.residents.runnerOf(key)?.actor ?? null
   }
 
+  /** Whether a handler or reply in flight waits for the entity with this path. */
+  awaits(path: string): boolean {
+    return this.claims.claimed.values().some(({ shard }) => shard.drain.handlers.awaits(path))
+  }
+
   /** Replaces the code of the entities. They restart as after a move, so their requests, jobs and followers continue. */
   reload(definition: Entity<never>): void {
     this.type.definition = definition

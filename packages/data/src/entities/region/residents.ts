@@ -131,12 +131,15 @@ export class Residents {
 
   // Stopping
 
-  /** Lets the running jobs finish, and leaves longer ones to the next owner, which then does not count a crash. */
+  /** Lets the running jobs and requests finish, and leaves longer jobs to the next owner, which then does not count a crash. */
   async stopJobs(): Promise<void> {
     const timeoutMs = this.#type.stopTimeoutMs
     this.#type.startsJobs = false
+    for (const { shard } of this.#shards.values()) shard.drain.handlers.recordReplies()
     const working = [...this.#runners()].map(({ activation }) => activation).filter(({ jobs }) => jobs !== null)
-    const haveEnded = (): boolean => working.every(({ jobs }) => jobs?.isWorking !== true)
+    const haveEnded = (): boolean =>
+      working.every(({ jobs }) => jobs?.isWorking !== true) &&
+      Array.from(this.#shards.values(), ({ shard }) => shard.drain.handlers.poll(true)).every(Boolean)
     await asGrace(internalsOf(this.#type.system).runtime.clock, () => this.#until(timeoutMs, haveEnded))
     for (const { jobs } of working) jobs?.interrupt(timeoutMs)
     // A job that was due meanwhile has saved that it is not running.

@@ -26,6 +26,8 @@ export class FailureReports {
   /** An ask or a tell has failed permanently. */
   failed(message: Outgoing, { outcome, reason, cause }: AttemptFailure): void {
     const { ask } = message
+    // A refusal may have the code of a full router, which a balancer would otherwise repeat.
+    if (outcome === 'failed') ask?.markHandled()
     if (ask === null) {
       if (outcome === 'not-sent') this.#deadLetter(message, reason as DeadLetterReason, cause?.message)
     } else if (outcome === 'failed') ask.fail(cause!, reason as 'handler' | 'refused')

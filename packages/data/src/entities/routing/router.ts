@@ -241,8 +241,8 @@ export class Router {
     if (attempt !== pending.attempts) return
     const { ask, listener } = pending.message
     const { outcome, reason, cause } = failure
-    // An ask has its own deadline.
-    if (ask !== null && reason === 'timeout' && cause === undefined) return
+    // An ask has its own deadline and abort.
+    if (ask !== null && (reason === 'timeout' || ask.givenUp) && cause === undefined) return
     if (listener !== null || !isFinal(failure)) {
       if (pending.stage?.length === null || cause?.message.includes(NOT_STAGED)) pending.stage = null
       if (route.stream !== stream) return
@@ -468,6 +468,14 @@ class Transmission implements Origin {
 
   get heldLimits(): readonly number[] | null {
     return this.pending.message.ask?.heldLimits ?? null
+  }
+
+  get isAbortable(): boolean {
+    return this.pending.message.ask?.isAbortable === true
+  }
+
+  whenAborted(task: () => void): () => void {
+    return this.pending.message.ask!.whenAborted(task)
   }
 
   remainingMs(): number {

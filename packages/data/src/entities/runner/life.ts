@@ -10,7 +10,7 @@ import {
 import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
-import { reject, startCommit } from '../activation/commit.ts'
+import { recordDeferral, reject, startCommit } from '../activation/commit.ts'
 import { DueAlarm } from '../activation/due-alarm.ts'
 import { turnFailed, unhandled } from '../activation/failures.ts'
 import { Query } from '../activation/followers.ts'
@@ -19,6 +19,7 @@ import { type JobHandler, Jobs } from '../activation/jobs.ts'
 import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
 import { Channel } from '../format/channel.ts'
 import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } from '../format/outcome.ts'
+import type { Awaiting } from '../shard/handler-drain.ts'
 import { type Result, Turn } from '../turn/turn.ts'
 import { Background } from './background.ts'
 import { type Declaration, declareAlarms, dueTime } from './declarations.ts'
@@ -60,11 +61,13 @@ export class Life {
   state: EntityState | null = null
   /** The message of the running handler. Null for a timer, a pipe or a tell to `ctx.self`. */
   message: Inbound | null = null
+  /** The ticket of the running handler, or its ask to `ctx.self`. */
+  origin: Origin | null = null
   /** Whether code outside of handlers may have changed the state since the last turn. */
   isUnchecked = false
   #phase: Phase = 'set-up'
-  /** Whether the shard's drain knows of the running handler. */
-  #isInFlight = false
+  /** The entry of the running handler in the shard's drain; null until it returns a promise. */
+  #awaiting: Awaiting | null = null
   /** The running message, if it came through the actor's own mailbox. */
   #ownMessage: Call | null = null
   /** The effects since the last turn; null without any. */
@@ -106,13 +109,23 @@ export class Life {
   #enter(phase: Phase): void {
     assert(NEXT_PHASES[this.#phase].includes(phase), 'an incarnation passes its phases in order')
     this.#phase = phase
-    if (this.#isInFlight) this.activation.shard.drain.handlers.ended(this)
-    this.#isInFlight = false
+    if (this.#awaiting !== null) this.activation.shard.drain.handlers.ended(this.#awaiting)
+    this.#awaiting = null
   }
 
-  /** Whether the running handler waits for an ask to the entity with this path. */
-  awaits(path: string): boolean {
-    return spawnedActor.awaitedBy(this.actor).some(({ target }) => target === path)
+  /** Makes a move or a stop wait for a handler, or for its reply. @param forwardedTo the path of the target of a forward */
+  #await(kind: Awaiting['kind'], forwardedTo?: string): Awaiting {
+    const { activation, actor, message } = this
+    const awaits = (path: string): boolean => path === forwardedTo || spawnedActor.asks(actor, path)
+    const record = kind === 'reply' ? () => recordDeferral(message!) : null
+    const awaiting = { kind, name: message?.name ?? null, activation, awaits, record }
+    activation.shard.drain.handlers.started(awaiting)
+    return awaiting
+  }
+
+  /** Workflows and queues run the user's code in jobs, and their own handlers may run again. */
+  get #runsUsersHandlers(): boolean {
+    return this.activation.type.definition.calls === undefined
   }
 
   // The setup
@@ -231,6 +244,8 @@ export class Life {
     const role = roleOf(handler)
     this.#enter('running')
     this.message = message
+    this.origin = origin
+    if (message !== null) message.isHandled = true
     this.#workBefore = message?.tracksChanges === true ? { open: new Set(this.#openWork), pipes: this.#pipes } : null
     const { shard, key } = this.activation
     const isTimed = shard.busy.start()
@@ -244,9 +259,8 @@ export class Life {
     } finally {
       if (isTimed) shard.busy.returned(key, promise)
     }
-    // Workflows and queues run the user's code in jobs.
-    this.#isInFlight = this.#phase === 'running' && shard.type.definition.calls === undefined
-    if (this.#isInFlight) shard.drain.handlers.started(this)
+    if (this.#phase === 'running' && this.#runsUsersHandlers)
+      this.#awaiting = this.#await(role === 'query' ? 'query' : 'handler')
     const finish = (result: unknown): void => {
       if (message?.origin?.remainingMs() === 0) this.#countExpired()
       this.#finish(result, isShared, role)
@@ -257,7 +271,7 @@ export class Life {
   /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */
   #countExpired(): void {
     const { type, key } = this.activation
-    if (type.definition.calls === undefined) type.countMiss('expired-in-handler', key)
+    if (this.#runsUsersHandlers) type.countMiss('expired-in-handler', key)
   }
 
   /** Completes the turn of a handler that has returned, and starts its commit. @param isShared whether a task may have run during the handler */
@@ -289,7 +303,11 @@ export class Life {
     if (refusal) return void this.#refuse(refusal)
     if (message !== null && this.#leavesWork(turn.results.get(message)!)) activation.changes++
     if (isQueryAlone && message !== null && turn.results.get(message) instanceof Uint8Array) message.queried()
+    const own = message && this.#runsUsersHandlers ? turn.results.get(message) : undefined
+    const isDeferred = own === 'deferred' && !isQuery
+    turn.recordsDeferral = isDeferred && activation.shard.drain.isLeaving
     startCommit(activation, turn)
+    if (isDeferred || own === 'forwarded') message!.awaiting = this.#await('reply', turn.forward?.path)
     this.state?.applied(turn)
     this.#replies?.applied(turn)
     this.#endTurn()
@@ -355,6 +373,7 @@ export class Life {
     this.#enter('idle')
     this.#turn = null
     this.message = null
+    this.origin = null
     this.#ownMessage = null
     this.isUnchecked = this.#isWorking
   }

@@ -1,5 +1,5 @@
 import type { Deferred } from '@troupe/core'
-import { isOverloaded, spawnedActor, toError } from '@troupe/core/internal'
+import { spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
@@ -64,14 +64,8 @@ function isNeeded(message: Inbound): boolean {
 }
 
 /** The failure for an error that a handler has replied with. */
-export function refusalOf({ receipt }: Inbound, error: unknown): Failure {
-  const failure = failureOf(error)
-  // This handler has run, so the refusal of another actor is no refusal of its own ask.
-  if (failure.outcome === 'not-sent' && isOverloaded(failure.cause))
-    return { ...failure, outcome: 'unknown', reason: 'timeout' }
-  const isSaved = receipt?.kind === 'request' && receipt.record?.isDurable === true
-  // `not-sent` would tell the caller that nothing was done, although a turn of its request has been saved.
-  return failure.outcome === 'not-sent' && isSaved ? { ...failure, outcome: 'failed', reason: 'refused' } : failure
+export function refusalOf(message: Inbound, error: unknown): Failure {
+  return message.truthful(failureOf(error))
 }
 
 /** @throws {NotSerializableError | KeyspaceLimitError} */

@@ -134,6 +134,7 @@ export class Runner implements MessageRunner {
       ticket.inbound = activation.mailbox.take()
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
+      if (ticket.isAbortable) ticket.dueMs = activation.type.clock.now() + ticket.inbound.remainingMs()!
     }
     this.#begun = ticket
     if (activation.mailbox.hasWork) this.wake()
@@ -143,7 +144,7 @@ export class Runner implements MessageRunner {
   #waitsForMove(): boolean {
     const { activation } = this
     const { handlers } = activation.shard.drain
-    return handlers.isHolding && handlers.hold(this, activation.path, activation.mailbox.first?.remainingMs() ?? null)
+    return handlers.isHolding && handlers.hold(this, activation.path, activation.mailbox.first)
   }
 
   /**
@@ -330,13 +331,19 @@ function failWithSetUp(message: Inbound, { failure }: BackingOff): void {
   if (receipt?.kind !== 'request' || receipt.id?.isLoaded !== false) reject(message, failure)
 }
 
-/** A placeholder in the actor's mailbox for the entity's next message. It gives the runtime that message's name and deadline. */
+/**
+ * A placeholder in the actor's mailbox for the entity's next message.
+ * It gives the runtime that message's name, deadline and abort.
+ * An abort does not interrupt a turn that has effects, because the turn's failure would undo them.
+ */
 class Ticket implements Origin {
   message: string = TICKET
   /** Whether it has started a small turn. */
   own = false
   /** Null until it has started, and for a small turn. */
   inbound: Inbound | null = null
+  /** The deadline of an ask that may be aborted, in ms of the system's clock; otherwise null. */
+  dueMs: number | null = null
   readonly #runner: Runner
 
   constructor(runner: Runner) {
@@ -356,7 +363,25 @@ class Ticket implements Origin {
   }
 
   remainingMs(): number | null {
-    return this.inbound?.remainingMs() ?? null
+    const leftMs = this.inbound?.remainingMs() ?? null
+    if (leftMs !== 0 || this.dueMs === null || !this.#hasEffects) return leftMs
+    return Math.max(0, this.dueMs - this.#runner.activation.type.clock.now())
+  }
+
+  get isAbortable(): boolean {
+    return this.inbound?.origin != null && askIn(this.inbound.origin).isAbortable === true
+  }
+
+  whenAborted(task: () => void): () => void {
+    // A duplicate of the request may still wait.
+    return askIn(this.inbound!.origin!).whenAborted!(() => {
+      if (this.remainingMs() === 0) task()
+    })
+  }
+
+  get #hasEffects(): boolean {
+    const { life } = this.#runner
+    return life?.message === this.inbound && (life.openTurn?.hasEffects === true || life.hasChanges())
   }
 
   // The outcome is released through the output gate instead.

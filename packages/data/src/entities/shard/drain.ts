@@ -45,6 +45,11 @@ export class Drain {
     return this.#hold !== null
   }
 
+  /** Whether a move is planned, or the node is stopping. */
+  get isLeaving(): boolean {
+    return this.#hold !== null || !this.#shard.type.startsJobs
+  }
+
   get hasJobs(): boolean {
     return this.#working.size > 0
   }
@@ -94,10 +99,14 @@ export class Drain {
     }
     const nowMs = this.#shard.type.clock.now()
     const hold = this.#renewHold(isOptional, nowMs)
-    if (isOptional && (this.hasJobs || !this.handlers.poll())) return 'draining'
+    if (!isOptional) this.handlers.recordReplies()
+    if (isOptional && (this.hasJobs || !this.handlers.poll(false))) return 'draining'
     if (hold.drainedMs === null) {
       const timeoutMs = Math.min(this.#shard.type.stopTimeoutMs, MAX_DRAIN_MS)
-      if (this.hasJobs && nowMs - hold.sinceMs < timeoutMs) return 'draining'
+      // The handlers of an overloaded type never pause, and those that its move interrupts run again.
+      const awaitsHandlers = !isForBalance || this.handlers.hasReplies
+      const isInTime = nowMs - hold.sinceMs < timeoutMs
+      if (isInTime && (this.hasJobs || (awaitsHandlers && !this.handlers.poll(true)))) return 'draining'
       if (this.hasJobs) this.#warn(timeoutMs)
       hold.drainedMs = nowMs
     }

@@ -40,7 +40,7 @@ export class HostedType {
   readonly load: OwnLoad
   /** In a rehearsal, entities handle only requests. */
   readonly isRehearsal: boolean
-  /** How long a stop or a planned move waits for the running jobs. */
+  /** How long a stop or a planned move waits for the running jobs and requests. */
   readonly stopTimeoutMs: number
   /** The name of the storage; empty before its first layout. */
   storage = ''
@@ -49,6 +49,8 @@ export class HostedType {
   hasSeenAutomaticId = false
   /** See `HandlerDrain`. */
   hasSlowHandlers = false
+  /** The messages whose handlers have awaited something, or have deferred or forwarded their reply. Queries are left out. */
+  readonly awaitingNames: Set<string> = new Set()
   /** The region's actor and its signal; null before it starts. */
   #region: Ref<Flushing> | null = null
   #signal: AbortSignal | null = null

@@ -38,7 +38,7 @@ export interface WritePlan {
  * @throws {KeyspaceLimitError}
  */
 export function planWrite(row: EntityRow, turn: Turn, wallMs: number): WritePlan | null {
-  let isSaved = turn.hasEffects
+  let isSaved = turn.hasEffects || turn.recordsDeferral
   for (const [{ receipt }, result] of turn.results) isSaved ||= mustSave(receipt, result, turn.isQuery)
   if (!isSaved) return null
   // An entity whose turns have had no effects has no state yet.

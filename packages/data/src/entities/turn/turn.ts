@@ -76,7 +76,9 @@ export class Turn<M extends Handled = Handled> {
   /** Each sends a message to an actor, at most once. */
   tells: (() => void)[] | null = null
   /** Forwards the request of the turn. */
-  forward: (() => void) | null = null
+  forward: { readonly path: string | undefined; readonly send: () => void } | null = null
+  /** Whether it is saved even without effects, so that the next owner does not repeat its deferred request. */
+  recordsDeferral = false
   /** The results for the turn's message, and for the messages whose deferred replies it has settled. */
   readonly results: Map<M, Result> = new Map()
   isForgotten = false

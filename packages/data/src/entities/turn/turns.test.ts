@@ -198,7 +198,7 @@ test('a forwarded request is answered once, after its entity is forgotten and al
   t.is(await cluster.ask('x', 'pass', counter), 1)
   await cluster.during(cluster.system.stop(counter))
   // Not `not-sent`: the entity has changed.
-  t.like(await cluster.ask('x', 'pass', counter), { outcome: 'failed' })
+  t.like(await cluster.ask('x', 'pass', counter), { outcome: 'unknown' })
   t.is(calls, 1)
 })
 
