@@ -5,6 +5,7 @@ import type { Count } from './cache-protocol.ts'
 import type { Cached, StoreFor, ValueOptions } from './cached.ts'
 import { copyOf } from './copy.ts'
 import { SLOTS, slotOf } from './distributed/slots.ts'
+import { CacheStoreError } from './errors.ts'
 import { tagsOf } from './ids.ts'
 import type { ReadStrategy } from './patterns/read-strategy.ts'
 import { PersistentStore } from './stores/persistent.ts'
@@ -173,13 +174,21 @@ export class CacheEntries {
     return this.shared?.invalidate(tags)
   }
 
-  /** Runs a save that precedes its `put`. Meanwhile the store has no value of the key that could outlive a crash. */
+  /**
+   * Runs a save that precedes its `put`. Meanwhile the store has no value of the key that could outlive a crash.
+   *
+   * @returns rejects without a save if the store may keep the previous value forever
+   */
   async whileSaving(key: string, cached: Cached, save: () => unknown): Promise<unknown> {
     const { shared } = this
     const persistent = this.#persistent
     try {
-      if (shared !== null) await shared.beforeSave(key, cached)
-      if (persistent !== null) await this.#safely(key, () => persistent.beginSave(key, this.get(key)))
+      let isCleared = shared === null || (await shared.beforeSave(key, cached))
+      const failed = (): void => {
+        isCleared = false
+      }
+      if (persistent !== null) await this.#safely(key, () => persistent.beginSave(key, this.get(key)), failed)
+      if (!isCleared && this.#ttlMs === Number.POSITIVE_INFINITY) throw new CacheStoreError(key, this.store.name)
       return await save()
     } finally {
       shared?.saveMarks.end(key)

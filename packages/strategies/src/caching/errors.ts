@@ -39,6 +39,21 @@ export class CacheWritesFullError extends TroupeError {
   }
 }
 
+/** The store could not delete the previous value of a key, which has no expiry. Nothing was saved. */
+export class CacheStoreError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.CacheStoreError')
+  override readonly name = 'CacheStoreError'
+  readonly code = 'CACHE_STORE'
+  override readonly retryable = true
+
+  constructor(key: string, store: string) {
+    super(
+      `"${key}" was not written: the ${store} store failed, and might keep the previous value forever; ` +
+        'try again, or give the cache a ttlMs to write during outages',
+    )
+  }
+}
+
 /** A distributed cache knows no cache for a key. Nothing was read or written. */
 export class NoCachesError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.NoCachesError')

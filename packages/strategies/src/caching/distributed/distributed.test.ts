@@ -57,7 +57,8 @@ test('the first user that asks loads for all when the owner has no loader', asyn
 test('another waiting user loads when the one that loads for all has stopped', async (t) => {
   const { runtime, system, user } = await stage()
   const first = user({ load: () => new Promise<string>(() => {}) })
-  const lost = first.ask('get', 'k').catch(() => 'lost')
+  // The stop waits for this get.
+  const lost = first.ask('get', 'k', { timeoutMs: 1_000 }).catch(() => 'lost')
   await runtime.settle()
   let loads = 0
   const load = async (): Promise<string> => `load ${++loads}`

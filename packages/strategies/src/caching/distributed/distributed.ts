@@ -133,7 +133,7 @@ class DistributedCache {
     })
     this.#changes = new Changes(ctx, this.#owners)
     const lentTimeoutMs = (): number => Math.max(...this.#owners.all.map(({ facts }) => facts?.loadTimeoutMs ?? 0))
-    const queued = queuedLoader(ctx, options, lentTimeoutMs)
+    const queued = queuedLoader(ctx, options, () => this.#near.finder.signal, lentTimeoutMs)
     this.#loader = new OwnerLoader(ctx, this.#owners, { ...queued, nearAfter })
     const { open } = this.#changes
     this.#near = new LocalCache(ctx, new MemoryStore({ maxEntries: nearEntries }), {
@@ -145,6 +145,7 @@ class DistributedCache {
       },
     })
     this.#near.finder.keepReadsMonotonic()
+    this.#near.finder.finishGetsAtStop()
   }
 
   get(key: string): unknown {
@@ -228,7 +229,7 @@ class DistributedCache {
       return this.#ctx.replyError(relayed(error))
     }
     const lent = this.#loader
-      .load(keys, this.#ctx.signal)
+      .load(keys, this.#near.finder.signal)
       .then((values) => new Map([...values].map(([key, { value, options }]) => [key, { value, ...options }])))
     return answerLater(this.#ctx, lent)
   }

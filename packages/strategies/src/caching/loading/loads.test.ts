@@ -483,7 +483,17 @@ test('maxLoadsInFlight must be a positive integer', (t) => {
     t.throws(() => cache(new MemoryStore(), { maxLoadsInFlight }), { code: 'INVALID_OPTION' })
 })
 
-for (const kind of ['local', 'batching', 'shared'])
+for (const kind of ['distributed', 'borrowing'])
+  for (const stopped of ['reader', 'system'])
+    test(`${kind}: the stop of the ${stopped} answers a get that needs several polls`, async (t) => {
+      const { runtime, system, ref, get, source } = await stage(() => 2_000, {}, KINDS[kind])
+      const answer = get('k')
+      await runtime.advance(150)
+      await within(runtime, stopped === 'reader' ? system.stop(ref) : system.stop(), 2_000)
+      t.deepEqual([await answer, source.loads], [1, 1])
+    })
+
+for (const kind of Object.keys(KINDS))
   test(`${kind}: a graceful stop answers a get whose load is running`, async (t) => {
     const { runtime, system, get } = await stage(() => 500, {}, KINDS[kind])
     const answer = get('k')

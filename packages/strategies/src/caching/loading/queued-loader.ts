@@ -11,11 +11,13 @@ type Call<T> = (signal: AbortSignal) => T | Promise<T>
  * Puts the loader of a distributed cache's reader behind a queue. A later call waits for an aborted load of its key, but does not
  * share the result: only the owner knows whether the key has changed.
  *
- * @param lentTimeoutMs returns the timeout of a load for an owner, or at most 0 if that is unknown. Such a call passes `ctx.signal`
+ * @param endSignal returns the signal that a stop aborts, after the gets that wait
+ * @param lentTimeoutMs returns the timeout of a load for an owner, or at most 0 if that is unknown. Such a call passes that signal
  */
 export function queuedLoader(
   ctx: Context<CacheTimer>,
   options: Loader & LoadLimits,
+  endSignal: () => AbortSignal,
   lentTimeoutMs: () => number,
 ): Loader {
   const queue = new LoadQueue(ctx, options)
@@ -30,7 +32,7 @@ export function queuedLoader(
     cancellations.set(signal, all)
     signal.addEventListener('abort', () => {
       for (const cancel of all) cancel()
-      if (!ctx.signal.aborted) queue.check()
+      if (!endSignal().aborted) queue.check()
     })
     return all
   }
@@ -38,7 +40,7 @@ export function queuedLoader(
   async function run<T>(keys: readonly string[], signal: AbortSignal, call: Call<T>): Promise<T> {
     signal.throwIfAborted()
     const waiting = cancellationsOf(signal)
-    const isLent = signal === ctx.signal
+    const isLent = signal === endSignal()
     const started = await new Promise<QueuedLoad>((resolve, reject) => {
       const cancel = (): void => {
         queue.cancel(queued)
@@ -60,7 +62,7 @@ export function queuedLoader(
       queue.add(queued)
     })
     try {
-      const result = await (isLent ? withTimeout(ctx, lentTimeoutMs(), call) : call(signal))
+      const result = await (isLent ? withTimeout(ctx, signal, lentTimeoutMs(), call) : call(signal))
       queue.answered(started)
       return result
     } finally {
@@ -75,12 +77,17 @@ export function queuedLoader(
   }
 }
 
-/** Aborts the signal of a call after a time, or when the actor stops. */
-async function withTimeout<T>(ctx: Context<CacheTimer>, timeoutMs: number, call: Call<T>): Promise<T> {
-  if (ctx.signal.aborted || timeoutMs <= 0) return call(ctx.signal)
+/** Aborts the signal of a call after a time, or together with `end`. */
+async function withTimeout<T>(
+  ctx: Context<CacheTimer>,
+  end: AbortSignal,
+  timeoutMs: number,
+  call: Call<T>,
+): Promise<T> {
+  if (ctx.signal.aborted || timeoutMs <= 0) return call(end)
   const abort = new AbortController()
   const timer = ctx.after(timeoutMs, '$lapsed', () => abort.abort())
-  const endWait = onAbort(ctx.signal, () => abort.abort())
+  const endWait = onAbort(end, () => abort.abort())
   try {
     return await call(abort.signal)
   } finally {

@@ -90,3 +90,51 @@ test('a cache on disk without a loader serves the previous value during a save',
   await runtime.advance(500)
   t.is(await within(runtime, ref.ask('get', 'k')), 'old')
 })
+
+for (const name of ['server', 'tiered server'])
+  for (const first of ['quick', 'crashing'])
+    test(`${name}: the end of another cache's save leaves no old value for a crash, ${first} first (C10)`, async (t) => {
+      const runtime = manualRuntime()
+      const system = await createSystem({ name: 'a', runtime, log: false })
+      const sleep = (ms) => new Promise((resolve) => runtime.scheduler.after(ms, resolve))
+      const open = stores[name](runtime, sleep)
+      let row = 'old'
+      const save = async (_key, value) => {
+        await sleep(value === 'quick' ? 100 : 1_000)
+        row = value
+        if (value === 'crashing') await new Promise(() => {})
+      }
+      const start = () => system.spawn(cache(open(), { load: () => row, save }))
+      for (const value of new Set([first, 'quick', 'crashing'])) {
+        start().tell('set', { key: 'k', value })
+        await runtime.advance(10)
+      }
+      await runtime.advance(500)
+      t.is(await within(runtime, start().ask('get', 'k')), 'quick')
+      await runtime.advance(1_000)
+      t.is(await within(runtime, start().ask('get', 'k')), 'crashing')
+    })
+
+const fail = () => Promise.reject(new Error('down'))
+const failing = {
+  disk: () => ({ name: 'disk', time: 'wall', get: fail, set: fail, delete: fail }),
+  server: (runtime) => new ServerStore('model', { get: fail, set: fail, add: fail, delete: fail }, { runtime }),
+}
+
+for (const [name, open] of Object.entries(failing))
+  test(`a failing ${name} refuses a write before its save, unless values expire (C10)`, async (t) => {
+    const runtime = manualRuntime()
+    const system = await createSystem({ name: 'a', runtime, log: false })
+    const saved = []
+    const set = (value, options) =>
+      system
+        .spawn(cache(open(runtime), { save: () => void saved.push(value), ...options }))
+        .ask('set', { key: 'k', value })
+    const refusal = await within(
+      runtime,
+      set('forever').catch((error) => error),
+    )
+    await within(runtime, set('expiring', { ttlMs: 1_000 }))
+    t.like(refusal, { outcome: 'failed', cause: { causeCode: 'CACHE_STORE' } })
+    t.deepEqual(saved, ['expiring'])
+  })

@@ -93,7 +93,7 @@ export class Source {
   #replace(key: string, cached: Cached | null): void | Promise<void> {
     const replaced = this.#cache.replace(key, cached)
     const { shared } = this.#cache.entries
-    if (shared !== null) void Promise.resolve(replaced).then(() => shared.saveMarks.remove(key))
-    return replaced
+    // The writer's next save may go through another cache, and must not find the mark.
+    return shared === null ? replaced : Promise.resolve(replaced).then(() => shared.saveMarks.remove(key))
   }
 }

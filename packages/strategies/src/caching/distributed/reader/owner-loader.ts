@@ -83,7 +83,7 @@ export class OwnerLoader {
     let reply: FetchReply | undefined
     for (let tries = 0; missing.length > 0 && tries < MAX_TRIES && !owner.isOut;) {
       const { abandoned, over, abort } = reading.load
-      if (abandoned || over || this.#ctx.signal.aborted) throw abort.signal.reason
+      if (abandoned || over || abort.signal.aborted) throw abort.signal.reason
       if (!owner.isCurrent) {
         if (await owner.greet()) continue
         break

@@ -197,6 +197,37 @@ redisTest('a write-behind save ends the older value that a plain cache has commi
   t.is(await reader.ask('get', 'k'), 2)
 })
 
+redisTest('concurrent saves of two caches leave no value while one of them is open (C10)', async (t) => {
+  const client = await emptyServer()
+  const entered = Promise.withResolvers()
+  const hanging = Promise.withResolvers()
+  let row = 0
+  const load = () => row
+  const hang = () => {
+    entered.resolve()
+    return hanging.promise
+  }
+  const slow = await open(t, { client }, { load, save: hang, saveTimeoutMs: 60_000 })
+  const quick = await open(t, { client }, { load, save: () => void row++ })
+  const unfinished = slow.ask('set', { key: 'k', value: 2 })
+  await entered.promise
+  await quick.ask('set', { key: 'k', value: 1 })
+  t.is(await quick.ask('get', 'k'), 1)
+  row = 2
+  t.is(await quick.ask('get', 'k'), 2)
+  hanging.resolve()
+  await unfinished
+})
+
+redisTest('a server that refuses writes fails a set without an expiry before its save (C10)', async (t) => {
+  const client = await emptyServer()
+  const ref = await open(t, { client }, { load: () => 1, save: () => t.fail() })
+  await ref.ask('get', 'k')
+  await client.config('SET', 'min-replicas-to-write', 1)
+  t.teardown(() => client.config('SET', 'min-replicas-to-write', 0))
+  await t.throwsAsync(ref.ask('set', { key: 'k', value: 2 }), { message: /give the cache a ttlMs/ })
+})
+
 redisTest('a server that has lost its scripts, and is full, is still read', async (t) => {
   const client = await emptyServer()
   let loads = 0

@@ -5,7 +5,7 @@ import { ConcurrentLoads } from './concurrent-loads.ts'
 import { digestOf } from './digest.ts'
 import { InvalidationLog } from './invalidation-log.ts'
 import { LoadLocks } from './load-locks.ts'
-import { nameOfSave, SaveMarks } from './save-marks.ts'
+import { namesOfSave, SaveMarks } from './save-marks.ts'
 import { type Guarded, isCommitted, SAVING, TEMPORARY, type Ticket, Tickets, type Wanted } from './tickets.ts'
 import {
   existing,
@@ -161,12 +161,15 @@ export class SharedStore implements StoreFor<unknown> {
   /**
    * Deletes the entry of a key, and gives the key a new version. The `set` of `cached` after its save can then tell whether another
    * cache has used the key meanwhile. Call `saveMarks.end` later.
+   *
+   * @returns false if the server may still have the previous value
    */
-  async beforeSave(key: string, cached: Cached): Promise<void> {
+  async beforeSave(key: string, cached: Cached): Promise<boolean> {
+    const { isOrdered } = this.#versions
     const marking = this.saveMarks.begin(key)
     // A load that has the new version must find the mark.
-    if (!this.#versions.isOrdered) await marking
-    const [guarded] = await Promise.all([
+    if (!isOrdered) await marking
+    const clearing = Promise.all([
       this.#guard(key, cached, SAVING + this.#versions.unique()),
       // A read with a lease finds out whether the server runs scripts.
       this.#commits && !this.#versions.canCommit(key) ? this.#tickets.lookUp(key, 0) : null,
@@ -174,7 +177,12 @@ export class SharedStore implements StoreFor<unknown> {
       this.#store.delete(key),
       marking,
     ])
+    if (!isOrdered) await clearing
+    const [[guarded], marked] = await Promise.all([clearing, this.saveMarks.check(key)])
     this.#saving.set(cached, guarded)
+    // Without its version, neither this value nor that of the other save is stored.
+    if (marked === 'contended') await this.delete(key)
+    return marked !== 'unreachable'
   }
 
   /** @param isRunning whether the value of a load may still be stored. Its version expires soon after it returns false */
@@ -204,14 +212,15 @@ export class SharedStore implements StoreFor<unknown> {
     // An ordered server reads the versions before the caller's read of the entries. That read then sees the commit that deleted one.
     if (!this.#versions.isOrdered) await checkingTags
     const keys = loads.map(({ ticket }) => ticket.key)
-    const present = await this.#versions.get([GENERATION, ...keys.map(nameOfKey), ...keys.map(nameOfSave)])
+    const present = await this.#versions.get([GENERATION, ...keys.map(nameOfKey), ...keys.flatMap(namesOfSave)])
     const ofTags = await checkingTags
     return loads.map(({ ticket, cached }, i): Guarded | null => {
       const { key, keyVersions, previous } = ticket
       this.#finishing.delete(key)
       ticket.versionAtEnd = present?.[i + 1] ?? null
       if (present === undefined || keyVersions.includes(null)) return { ...cached, keyVersions: [null, null] }
-      const isBeingSaved = present[1 + keys.length + i] !== null
+      const marksAt = 1 + keys.length + 2 * i
+      const isBeingSaved = present[marksAt] !== null || present[marksAt + 1] !== null
       if (isBeingSaved || !matches(keyVersions, [present[i + 1]!, present[0]!])) {
         // The version may have been evicted. Readers of the new value must not get the previous one afterwards.
         if (isCommitted(previous)) void this.#versions.verify(key, isStoredAtOtherTime(previous.storedAtMs), false)

@@ -18,7 +18,8 @@ export interface Versions {
   get(names: readonly string[], lease?: Lease): Promise<Seen | undefined>
   /** Sets a name that has no value. A later `get` tells which value counts. @returns false if the command has failed */
   add(name: string, value: string, ttlMs: number | null): Promise<boolean>
-  set(name: string, value: string, ttlMs: number | null): Promise<unknown>
+  /** @returns false if the command has failed */
+  set(name: string, value: string, ttlMs: number | null): Promise<boolean>
   /** If the server is unavailable, the name is deleted when it is back. */
   delete(name: string): Promise<unknown>
   /** Adds 1 atomically. Also returns undefined if the client cannot do that. */
