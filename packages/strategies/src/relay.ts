@@ -11,7 +11,7 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { currentPayloadOf, deadLetter, isNodeDown, isStopping } from '@troupe/core/hooks/internal'
+import { currentPayloadOf, deadLetter, isStopping } from '@troupe/core/hooks/internal'
 import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
@@ -29,7 +29,7 @@ export function passOn(
   caller: Caller | null = null,
 ): void {
   // The runtime makes a dead letter of it, but logs none for an actor that has ended.
-  if (isStopping(to) || isNodeDown(to)) warnOfTell(ctx, name, new Error(`${to} is stopping or has ended`))
+  if (isStopping(to)) warnOfTell(ctx, name, new Error(`${to} is stopping or has ended`))
   try {
     // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
     if (to instanceof ActorRef) to.deliver(name, payload, tellBy(caller, name))

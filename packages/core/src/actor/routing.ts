@@ -78,6 +78,11 @@ export function rejectTells(self: AnyRef, rejects: ((name: string) => boolean) |
   cell.schedule()
 }
 
+/** A ref with a limit of its own, beyond which its `tell` makes a dead letter. */
+export interface Limited {
+  isFullFor(name: string, payload: unknown): boolean
+}
+
 /**
  * Tells an actor of this node, unless it is full or stopping. A message that it has not taken is no dead letter.
  *
@@ -89,6 +94,7 @@ export function tryTell(to: AnyRef, name: string, payload: unknown, caller: Call
   const cell = cellOf(to)
   const { waiting } = cell
   if (waiting !== null && (waiting.rejectsTell !== null || waiting.outlet?.isFull === true)) return false
+  if ((to as Partial<Limited>).isFullFor?.(name, payload) === true) return false
   if (caller !== null) return cell.enqueue(new CallerTell(name, caller), payload)
   // A dead letter is final, so its message counts as taken.
   return to.tell(name, payload) || to.reportsRejections

@@ -1,3 +1,4 @@
+import { AbortTasks } from '../actor/ask/abort-signals.ts'
 import { abandonHandled } from '../actor/ask/ask-failure.ts'
 import type { Origin } from '../actor/ask/origin.ts'
 import type { AnyRef } from '../actor/ref.ts'
@@ -174,6 +175,11 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
   }
 }
 
+export interface ServersAsk extends Origin {
+  isAbortable?: boolean
+  abort(): void
+}
+
 /**
  * Makes the origin of an ask from a server.
  *
@@ -187,8 +193,9 @@ export function answering(
   leftMs: number,
   encode: (answer: unknown) => Uint8Array,
   send: (envelope: (payload: Uint8Array) => Envelope, payload?: Uint8Array) => void,
-): Origin {
-  const dueMs = page.now() + leftMs
+): ServersAsk {
+  let dueMs = page.now() + leftMs
+  const onAborted = new AbortTasks()
   let isOver = false
   const fail = (reason: string, cause: Envelope = ['', '', null]): void => {
     isOver = true
@@ -203,6 +210,11 @@ export function answering(
     },
     markHandled() {
       isHandled = true
+    },
+    whenAborted: (task) => onAborted.add(task),
+    abort() {
+      dueMs = -Infinity
+      onAborted.run()
     },
     begin: () => page.now() < dueMs,
     settle(value) {

@@ -5,7 +5,7 @@ import type { Peer } from '../remoting/peers/peer.ts'
 import { FINISH_FACTOR, POLL_MS, PROGRESS_BYTES, TRIFLE_BYTES, unfinishedWarning } from '../remoting/wire/budget.ts'
 import type { Link } from '../transport/transport.ts'
 import type { Cell } from './cell.ts'
-import { answering, failWith, inbox } from './inbox.ts'
+import { answering, failWith, inbox, type ServersAsk } from './inbox.ts'
 import { type Offers, offersOf } from './offers.ts'
 import { mailOf, type Outgoing, outbox } from './outbox.ts'
 import type { Page } from './page.ts'
@@ -72,7 +72,7 @@ export interface Server {
   end(reason: 'node-down' | 'node-restarted' | 'left'): void
   /** Whether a goodbye would leave messages behind. */
   readonly needsFinishing: boolean
-  /** Sends the waiting messages, as `remoting/outbound/finishing.ts` does. Resolves when the server has them, or is lost. */
+  /** Sends the waiting messages, as `Remoting.finishSending` does. Resolves when the server has them, or is lost. */
   finish(): Promise<void>
   /** Sends a goodbye behind all that can be sent. */
   leave(): void
@@ -134,12 +134,9 @@ export function serverOf(
     tell(to, ref, queued) {
       page.lent = server.lent
       const item = mail.outgoing(to, ref, queued, queued.origin === null ? TELL : ASK, server.messageBytes)
-      if (server.isDown) page.undelivered('node-down', String(ref), queued)
-      else if (offers.get(to)?.precede() === false || !push(item)) {
-        item.lost?.('outbound-full')
-        return false
-      }
-      return true
+      if (!server.isDown && offers.get(to)?.precede() !== false && push(item)) return true
+      item.lost?.(server.isDown ? 'node-down' : 'outbound-full')
+      return false
     },
     offer(to, ref, queued, offer) {
       page.lent = server.lent
@@ -300,6 +297,9 @@ export function serverOf(
 
   // In
 
+  /** The asks of the server that it may abort, by id. Each new one removes the oldest that have ended. */
+  const abortable = new Map<number, ServersAsk>()
+
   /** Handles a system message unless it has come before. */
   const once = (number: unknown, act: () => void): void => {
     isDue = true
@@ -312,7 +312,7 @@ export function serverOf(
   const take = ([kind, to, ...rest]: Envelope): void => {
     const id = to as number
     // The meaning of the fields depends on the kind.
-    const [second, third, fourth, fifth] = rest as [never, never, never, never]
+    const [second, third, fourth, fifth, sixth] = rest as [never, never, never, never, never]
     switch (kind) {
       case TELL:
       case OFFER:
@@ -331,9 +331,21 @@ export function serverOf(
         const answer = (envelope: Outgoing['envelope'], payload: Uint8Array = NOTHING): unknown =>
           link === over && push({ to: 0, payload, envelope })
         const origin = kind === ASK ? answering(page, message, fourth, fifth, encode, answer) : null
+        // A page gets no other context than `ABORTABLE`.
+        if (origin && sixth) {
+          for (const [oldId, old] of abortable) {
+            if (old.remainingMs()) break
+            abortable.delete(oldId)
+          }
+          origin.isAbortable = true
+          abortable.set(fourth, origin)
+        }
         incoming.deliver(kind, id, { message, payload, own: false, origin, turn: 0 }, bytes)
         break
       }
+      case ABORT:
+        abortable.get(id)?.abort()
+        break
       case REPLY:
         mail.answered(id, (origin) => origin.settle(incoming.read(second)[0]))
         break

@@ -63,7 +63,7 @@ export { isDeclined } from '../actor/ask/replied.ts'
 export { relay } from '../actor/cell/answering.ts'
 export { askTimeoutOf } from '../actor/cell/incarnation.ts'
 export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
-export { abortSignalOf, waitingFor } from '../actor/cell/resources.ts'
+export { abortSignalOf } from '../actor/cell/resources.ts'
 export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
 export {

@@ -41,6 +41,7 @@ export interface RemotingHost extends CellHost {
   local(to: To): LocalTarget | null
   ownRef(uid: number, path: string): ActorRef<never>
   whyStopped(message: string): Error | undefined
+  readonly isStopping: boolean
 }
 
 /** Options of the connections of a node, checked. */

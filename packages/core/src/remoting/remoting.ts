@@ -15,15 +15,15 @@ import { Introductions } from './handshake/greeting.ts'
 import { Reconciliation } from './handshake/reconciliation.ts'
 import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
-import { finishSending, needsFinishing } from './outbound/finishing.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
 import { WaitGraph } from './outbound/wait-graph.ts'
-import { ClientMemory } from './peers/association.ts'
+import { type Association, ClientMemory } from './peers/association.ts'
 import { linkTrouble } from './peers/link-trouble.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
 import { RemoteRef } from './peers/remote-ref.ts'
 import { PeerRuns } from './peers/runs.ts'
 import { NOBODY } from './peers/scope.ts'
+import { FINISH_FACTOR, POLL_MS, PROGRESS_BYTES, TRIFLE_BYTES, unfinishedWarning } from './wire/budget.ts'
 import { clientLimits, type WireLimits } from './wire/dialect.ts'
 
 /**
@@ -259,5 +259,37 @@ export class Remoting implements RemotingContext {
     this.node
       .logger('/')
       .warn(`${who}: the nodes are connected but do not form a cluster; set membership on all nodes or on none`)
+  }
+}
+
+/** Whether a goodbye to that peer would leave messages behind. */
+function needsFinishing({ link, sender, isConnecting }: Association): boolean {
+  if (link === null) return isConnecting && sender.queued.messages > 0
+  return sender.usedBytes + sender.keptBytes > TRIFLE_BYTES
+}
+
+/**
+ * Sends the waiting messages to a peer before this node stops. Resolves when the peer has them, its link is lost, or the time is over.
+ * It is over after `stopTimeoutMs` without progress.
+ */
+async function finishSending(association: Association, node: RemotingHost): Promise<void> {
+  const { timers, stopTimeoutMs } = node
+  const { sender } = association
+  const endMs = timers.nowMs() + FINISH_FACTOR * stopTimeoutMs
+  let progressMs = timers.nowMs()
+  const hasTime = (): boolean => timers.nowMs() < Math.min(endMs, progressMs + stopTimeoutMs)
+  const poll = (): Promise<void> => new Promise((resolve) => void timers.after(POLL_MS, resolve))
+
+  while (association.isConnecting && hasTime()) await poll()
+  const { link, peer } = association
+  if (link === null) return
+  sender.finish()
+  let { takenBytes } = link
+  while (association.link === link && !sender.hasFinished) {
+    if (!hasTime()) return void node.logger('/').warn(unfinishedWarning(peer.name))
+    await poll()
+    if (link.takenBytes - takenBytes < PROGRESS_BYTES) continue
+    takenBytes = link.takenBytes
+    progressMs = timers.nowMs()
   }
 }

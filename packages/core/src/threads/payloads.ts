@@ -88,6 +88,29 @@ export function snapshot(value: unknown): unknown {
   return copy
 }
 
+/** The memory of a value that is no string or buffer, without its parts. */
+const VALUE_BYTES = 16
+
+/** Estimates the memory of a payload, in bytes. */
+export function bytesOf(payload: unknown): number {
+  if (!isObject(payload)) return bytesOfPrimitive(payload)
+  let bytes = 0
+  const found = new Set([payload])
+  for (const one of found) {
+    bytes += VALUE_BYTES
+    if (ArrayBuffer.isView(one) || types.isArrayBuffer(one)) bytes += one.byteLength
+    else if (!(one instanceof ActorRef))
+      for (const part of partsOf(one))
+        if (isObject(part)) found.add(part)
+        else bytes += bytesOfPrimitive(part)
+  }
+  return bytes
+}
+
+function bytesOfPrimitive(value: unknown): number {
+  return typeof value === 'string' ? VALUE_BYTES + value.length : VALUE_BYTES / 2
+}
+
 /** Keys are near the root of a payload, so a large one costs no more. */
 const MAX_RESTORED = 256
 

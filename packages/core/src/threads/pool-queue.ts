@@ -57,6 +57,11 @@ export class PoolQueue implements SharedQueue {
     return room
   }
 
+  /** The number of messages in the queue and at its threads. */
+  get load(): number {
+    return Math.max(1, this.#routees.length) * this.#settings.maxQueued - this.room
+  }
+
   get roomForTells(): number {
     const { maxQueued, maxTells } = this.#settings
     return this.room + Math.max(1, this.#routees.length) * (maxTells - maxQueued)

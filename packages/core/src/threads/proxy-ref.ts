@@ -12,16 +12,23 @@ import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { queuedFor } from '../actor/queued-for.ts'
 import type { ThreadLoad } from '../actor/threading.ts'
 import { toError } from '../errors.ts'
-import { isMarked, snapshot } from './payloads.ts'
+import { Ring } from '../runtime/ring.ts'
+import { bytesOf, isMarked, snapshot } from './payloads.ts'
 import type { PoolQueue } from './pool-queue.ts'
 import { StartFailure } from './start-failure.ts'
 import { isRefused, isShared, reject, type Task } from './task.ts'
 import type { Thread, ThreadSettings } from './thread.ts'
 
+/** The memory of the waiting tells and offers of one thread, or of one router in front of threads. */
+const MAX_TOLD_BYTES = 256 * 1024 * 1024
+
 /** The ref of an actor in front of threads. It copies each payload before that waits in a mailbox. */
 abstract class CopyingRef extends LocalRef<never> implements Outlet {
   protected readonly maxQueued: number
   protected readonly maxTells: number
+  /** The sizes of the latest messages, and their sum. Messages end about in order, so these are the waiting ones. An ask counts 0. */
+  readonly #sizes = new Ring<number>()
+  #toldBytes = 0
 
   constructor(cell: Cell, { maxQueued, maxTells }: ThreadSettings) {
     super(cell)
@@ -38,26 +45,48 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
     return this.target as Cell
   }
 
+  /** The number of messages that have not ended. */
+  protected abstract get waiting(): number
+
   /** Whether another message would exceed `maxQueued`. */
-  abstract get isFull(): boolean
+  protected abstract get hasMaxQueued(): boolean
 
   /** Whether another tell would exceed `maxTells`. */
-  protected abstract get isFullForTells(): boolean
+  protected abstract get hasMaxTells(): boolean
+
+  /** Whether an offer, or the tell of a balancer, has to wait. */
+  get isFull(): boolean {
+    return this.hasMaxQueued || this.#hasMaxBytes
+  }
+
+  get #isFullForTells(): boolean {
+    return this.hasMaxTells || this.#hasMaxBytes
+  }
+
+  get #hasMaxBytes(): boolean {
+    if (this.#sizes.size === 0) return false
+    const { waiting } = this
+    while (this.#sizes.size > waiting) this.#toldBytes -= this.#sizes.shift()!
+    return this.#toldBytes >= MAX_TOLD_BYTES
+  }
+
+  #count(bytes: number): void {
+    this.#sizes.push(bytes)
+    this.#toldBytes += bytes
+  }
 
   override get reportsRejections(): boolean {
     return this.cell.options.mailbox === undefined
   }
 
   override tell(name: string, payload?: unknown): boolean {
-    if (this.isFullForTells && !isRefused(name, undefined) && !name.startsWith('$')) {
-      reject(this.cell, { name, payload, origin: null }, 'mailbox-full')
-      return false
-    }
+    if (this.#isFullForTells && this.#rejects({ name, payload, origin: null })) return false
     const copy = this.#copyOrReject(name, payload, null)
     return copy === REJECTED || super.tell(name, copy)
   }
 
   override deliver(name: string, payload: unknown, origin: Origin | null): void {
+    if (origin?.remainingMs() == null && this.#hasMaxBytes && this.#rejects({ name, payload, origin })) return
     const copy = this.#copyOrReject(name, payload, origin)
     if (copy !== REJECTED) super.deliver(name, copy, origin)
   }
@@ -66,10 +95,11 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
     if (isRefused(name, options)) return super.ask(name, payload, options)
     let copy: unknown
     try {
-      copy = this.copy(name, payload, this.isFull)
+      copy = this.copy(name, payload, this.hasMaxQueued)
     } catch (error) {
       return this.rejectedAsk(name, payload, 'not-serializable', toError(error))
     }
+    this.#countAsk()
     return super.ask(name, copy, options)
   }
 
@@ -83,6 +113,8 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
       offer.reject('not-serializable', error)
       return offer.queued
     }
+    // An offer that waits is not counted, because its sender waits too.
+    if (!this.isFull) this.#count(bytesOf(copy))
     return super.offer(name, copy, options)
   }
 
@@ -104,10 +136,25 @@ abstract class CopyingRef extends LocalRef<never> implements Outlet {
     return answer
   }
 
+  #countAsk(): void {
+    if (this.#toldBytes > 0 && !this.#hasMaxBytes) this.#count(0)
+  }
+
+  /** Makes a tell of the user a dead letter. @returns false for any other message */
+  #rejects(task: Task): boolean {
+    if (isRefused(task.name, undefined) || task.name.startsWith('$')) return false
+    reject(this.cell, task, 'mailbox-full')
+    return true
+  }
+
   #copyOrReject(name: string, payload: unknown, origin: Origin | null): unknown {
     if (isRefused(name, undefined)) return payload
     try {
-      return this.copy(name, payload, origin?.remainingMs() == null ? this.isFullForTells : this.isFull)
+      const isTell = origin?.remainingMs() == null
+      const copy = this.copy(name, payload, isTell ? this.#isFullForTells : this.hasMaxQueued)
+      if (isTell) this.#count(bytesOf(copy))
+      else this.#countAsk()
+      return copy
     } catch (error) {
       reject(this.cell, { name, payload, origin }, 'not-serializable', toError(error))
       return REJECTED
@@ -127,13 +174,17 @@ export class RouterRef extends CopyingRef {
     return this.queue === null && this.cell.hasHandlers ? Infinity : this.maxQueued
   }
 
-  get isFull(): boolean {
+  protected get waiting(): number {
+    return queuedFor(this)! + (this.queue?.load ?? 0)
+  }
+
+  protected get hasMaxQueued(): boolean {
     // Before the setup it is not known whether there will be a queue.
     const room = this.queue?.room ?? (this.cell.hasHandlers ? Infinity : this.maxQueued)
     return queuedFor(this)! >= room
   }
 
-  protected get isFullForTells(): boolean {
+  protected get hasMaxTells(): boolean {
     return this.queue !== null && queuedFor(this)! >= this.queue.roomForTells
   }
 
@@ -182,12 +233,16 @@ export class ProxyRef extends CopyingRef implements ThreadLoad {
     return this.thread?.holdsTells ?? false
   }
 
-  get isFull(): boolean {
-    return this.cell.queued + this.load >= this.maxQueued
+  protected get waiting(): number {
+    return this.cell.queued + this.load
   }
 
-  protected get isFullForTells(): boolean {
-    return this.cell.queued + this.load >= this.maxTells
+  protected get hasMaxQueued(): boolean {
+    return this.waiting >= this.maxQueued
+  }
+
+  protected get hasMaxTells(): boolean {
+    return this.waiting >= this.maxTells
   }
 
   override ask(name: string, payload?: unknown, options?: AskOptions): Promise<never> {

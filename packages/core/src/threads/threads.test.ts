@@ -488,3 +488,15 @@ test.serial('a child in a thread survives a failed request', async (t) => {
   const { system } = await start(t)
   t.true(await system.spawn(worker).ask('childSurvives'))
 })
+
+test.serial('the waiting tells of a thread hold at most 256 MiB, and an offer waits for them (law 28)', async (t) => {
+  const { system, lines } = await start(t)
+  const ref = system.spawn(worker)
+  const text = 'x'.repeat(64 * 1024 * 1024)
+  const accepted = Array.from({ length: 6 }, () => ref.tell('remaining', { text }))
+  t.deepEqual(accepted, [true, true, true, true, false, false])
+  t.regex(lines.join(), /"remaining" .* dead letter \(mailbox-full\)/)
+  await ref.offer('remaining')
+  await ref.ask('remaining')
+  t.true(ref.tell('remaining', { text }))
+})

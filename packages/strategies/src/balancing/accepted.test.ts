@@ -206,17 +206,16 @@ test('a balancer gives no tell to a target that has withdrawn, although that not
   t.is(handled.length, 100)
 })
 
-test('a tell that a full singleton reports as a dead letter is not sent again (law 26)', async (t) => {
+test('a tell waits in its balancer while a singleton is full (law 26)', async (t) => {
   const runtime = manualRuntime()
   const transport = memoryNetwork().transport()
   const system = await createSystem({ name: 'here', runtime, log: false, transport, membership: true })
-  const outcomes = []
-  system.events.subscribe((event) => event.type === 'dead-letter' && outcomes.push(event.payload))
-  const service = () => actor(Mail, () => ({ send: (mail) => void outcomes.push(mail) }))
+  const handled = []
+  const service = () => actor(Mail, () => ({ send: (mail) => void handled.push(mail) }))
   const targets = [singleton(system, { name: 'mail', service, bufferMessages: 2 })]
   tellAll(system.spawn(balancer({ strategy: new RoundRobin(), targets })), numbers(5))
   await runtime.advance(5_000)
-  t.deepEqual(outcomes.toSorted(), numbers(5))
+  t.deepEqual(handled, numbers(5))
 })
 
 test('a stop does not wait for the deferred reply of an overdue tell', async (t) => {

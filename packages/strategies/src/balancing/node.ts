@@ -24,9 +24,8 @@ import {
   relayedByRouter,
   TrackedTell,
   throughQueue,
-  waitingFor,
 } from '@troupe/core/hooks/internal'
-import { askingFor, checkOptions, defined, is, isOverloaded } from '@troupe/core/internal'
+import { askingFor, checkOptions, defined, is, isOverloaded, waitingFor } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, dropTell, refuse, warnOfTell, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'

@@ -7,8 +7,10 @@ import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Forwarded, type Protocol, protocol } from '../../actor/protocol.ts'
 import type { ActorRef, AnyRef, Ref } from '../../actor/ref.ts'
+import type { Limited } from '../../actor/routing.ts'
 import type { Terminated } from '../../actor/watcher.ts'
 import type { Cbor } from '../../codec/cbor.ts'
+import { hasRoomFor } from '../../remoting/peers/patience.ts'
 import { RemoteRef } from '../../remoting/peers/remote-ref.ts'
 import { encodePayload } from '../../remoting/wire/envelopes.ts'
 import type { SingletonManager } from './messages.ts'
@@ -40,7 +42,7 @@ export interface SingletonBuffer {
 }
 
 /** The ref that `singleton` returns. A tell learns here whether it has room, before the proxy gets it. */
-export class SingletonRef<P> extends LocalRef<P> {
+export class SingletonRef<P> extends LocalRef<P> implements Limited {
   readonly #route: SingletonRoute
   readonly #buffer: SingletonBuffer
   /** The size of the tells that it has given to the proxy since that last had no messages, in bytes. */
@@ -59,12 +61,11 @@ export class SingletonRef<P> extends LocalRef<P> {
   override tell(name: string, payload?: unknown): boolean {
     const proxy = this.target as Cell
     if (typeof name !== 'string' || proxy.isEnding || proxy.stopped) return super.tell(name, payload)
-    const waiting = proxy.queued + proxy.stashed
+    const waiting = this.#countWaiting()
     const { target } = this.#route
-    if (waiting === 0) this.#toldBytes = 0
     try {
       if (target !== null && waiting === 0) return this.#tellHost(target as ActorRef<Messages>, name, payload)
-      if (target === null && !this.#takesRoom(waiting, name, payload)) return this.#reject(name, payload)
+      if (target === null && !this.#takesRoom(name, payload)) return this.#reject(name, payload)
     } catch {
       // The proxy reports a payload that cannot be encoded.
     }
@@ -75,12 +76,34 @@ export class SingletonRef<P> extends LocalRef<P> {
     return target.tell(name, payload) || (!target.reportsRejections && this.#reject(name, payload))
   }
 
-  #takesRoom(waiting: number, name: string, payload: unknown): boolean {
-    const { bufferMessages, bufferBytes } = this.#buffer
+  isFullFor(name: string, payload: unknown): boolean {
+    const { target } = this.#route
+    if (target instanceof LocalRef) return (target.target as Partial<Cell>).waiting?.rejectsTell != null
+    try {
+      const sizeBytes = sizeOf(this.#buffer, name, payload)
+      return target === null ? !this.#fits(sizeBytes) : !hasRoomFor(target, sizeBytes)
+    } catch {
+      // The proxy reports a payload that cannot be encoded.
+      return false
+    }
+  }
+
+  #takesRoom(name: string, payload: unknown): boolean {
     const sizeBytes = sizeOf(this.#buffer, name, payload)
-    if (waiting >= bufferMessages || this.#toldBytes + sizeBytes > bufferBytes) return false
+    if (!this.#fits(sizeBytes)) return false
     this.#toldBytes += sizeBytes
     return true
+  }
+
+  #fits(sizeBytes: number): boolean {
+    const { bufferMessages, bufferBytes } = this.#buffer
+    return this.#countWaiting() < bufferMessages && this.#toldBytes + sizeBytes <= bufferBytes
+  }
+
+  #countWaiting(): number {
+    const { queued, stashed } = this.target as Cell
+    if (queued + stashed === 0) this.#toldBytes = 0
+    return queued + stashed
   }
 
   #reject(name: string, payload: unknown): false {

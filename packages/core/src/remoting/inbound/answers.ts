@@ -18,8 +18,7 @@ import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import { packCauses, unpackCauses } from '../wire/causes.ts'
 import { Feature } from '../wire/dialect.ts'
-import { checkOfClient, type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
-import { AbortableAsks } from './aborts.ts'
+import { checkOfClient, chosenKey, type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
 
 /** Says that an ask gets no answer. */
 export type Failure = Extract<Envelope, readonly [typeof Kind.failure, ...unknown[]]>
@@ -282,6 +281,34 @@ export class RemoteReply implements Origin, Question {
 }
 
 function noTask(): void {}
+
+/** Beyond this number, the oldest ask can no longer be aborted. A peer could otherwise fill the memory with asks that never end. */
+const MAX_ABORTABLE = 65_536
+
+/** The open asks of one link that their callers may abort, by correlation. */
+class AbortableAsks {
+  readonly #asks = new RenewedMap<number | string, RemoteReply>()
+
+  add(correlation: number, ask: RemoteReply): void {
+    // An ask that expires in a mailbox gets no answer, which would remove it.
+    for (const [key, oldest] of this.#asks.entries()) {
+      if (oldest.remainingMs() !== 0 && this.#asks.size < MAX_ABORTABLE) break
+      this.#asks.delete(key)
+    }
+    ask.allowAbort()
+    this.#asks.set(chosenKey(correlation), ask)
+  }
+
+  answered(correlation: number): void {
+    this.#asks.delete(chosenKey(correlation))
+  }
+
+  abort(correlation: number): void {
+    const ask = this.#asks.get(chosenKey(correlation))
+    this.answered(correlation)
+    ask?.abort()
+  }
+}
 
 type Cause = [message: string, name: string, code: string | null, flags?: number, causes?: string]
 

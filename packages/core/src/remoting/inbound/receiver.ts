@@ -1,6 +1,6 @@
 import { type Caller, CallerTell } from '../../actor/ask/caller.ts'
 import { type OfferError, type OfferFailureReason, PendingOffer } from '../../actor/ask/offer.ts'
-import { type Head, nameOf, originOf } from '../../actor/ask/origin.ts'
+import { type Head, nameOf, type Origin, originOf } from '../../actor/ask/origin.ts'
 import { markReplied } from '../../actor/ask/replied.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import { onlyReads } from '../../actor/cell/reads.ts'
@@ -215,7 +215,7 @@ export class Receiver {
           )
     if (isOffered && account !== null) this.#credit.offerArrived(account, target)
     if (target === null) {
-      node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, originOf(head))
+      this.#noTarget(isMessage, to, name, payload, originOf(head))
       this.#dropped(account, isOffered, sizeBytes, objects)
     } else if (account !== null) this.#enqueue(target, head, payload, isOffered, account, sizeBytes, objects)
     // Services of the runtime get the uid of the sending node with each message.
@@ -230,7 +230,7 @@ export class Receiver {
     const payload = cbor.decodePart(encoded, this.#scope.resolveRef, false)
     const isMessage = this.#isMessage(name)
     const target = isMessage ? this.#targetOf(to) : null
-    if (target === null) node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, null)
+    if (target === null) this.#noTarget(isMessage, to, name, payload, null)
     else if (!target.enqueue(name, payload)) node.undelivered('mailbox-full', target.path, name, payload, null)
   }
 
@@ -266,7 +266,7 @@ export class Receiver {
     const payload = cbor.decodePart(encoded, this.#scope.resolveRef, true)
     const { objects } = cbor
     if (target === null || account === null || this.#credit.isFullFor(account.to)) {
-      if (target === null) node.undelivered(whyNoTarget(isMessage, to), this.#scope.nameOf(to), name, payload, origin)
+      if (target === null) this.#noTarget(isMessage, to, name, payload, origin)
       else node.dropped('mailbox-full', this.#scope.nameOf(to), name, payload, origin)
       return void drop(objects)
     }
@@ -359,15 +359,19 @@ export class Receiver {
     return target
   }
 
+  /** A tell is logged if the stop of this node has ended its receiver. */
+  #noTarget(isMessage: boolean, to: To, name: string, payload: unknown, origin: Origin | null): void {
+    const { node } = this.#remoting
+    const reason = !isMessage ? 'unhandled' : typeof to === 'string' ? 'not-found' : 'stale-ref'
+    if (reason === 'stale-ref' && node.isStopping) node.dropped(reason, this.#scope.nameOf(to), name, payload, origin)
+    else node.undelivered(reason, this.#scope.nameOf(to), name, payload, origin)
+  }
+
   /** Actors may end between two frames, so the next target is looked up again. */
   #forgetTarget(): void {
     this.#lastTo = null
     this.#lastTarget = null
   }
-}
-
-function whyNoTarget(isMessage: boolean, to: To): DeadLetterReason {
-  return !isMessage ? 'unhandled' : typeof to === 'string' ? 'not-found' : 'stale-ref'
 }
 
 /** The head of a message with a caller. */

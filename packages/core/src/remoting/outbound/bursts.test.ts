@@ -162,3 +162,25 @@ slowTest('a burst to more actors than a peer keeps windows for arrives whole (la
   await world.until('all of them', () => got.length === refs.length)
   t.is(new Set(got).size, refs.length)
 })
+
+for (const way of WAYS)
+  test(`${way}: a tell to a peer that has stopped returns false, and is logged unless that was a page (law 28)`, async (t) => {
+    const { world, to, warnings, sinks } = await connected(t, way)
+    const { ref } = await sinks(1)
+    await world.during(to.system.stop())
+    await world.time.advance(1_000)
+    warnings.length = 0
+    t.false(ref.tell('put', { n: 0 }))
+    t.is(/"put" .* dead letter \(node-down\)/.test(warnings.join()), way !== 'node to page')
+  })
+
+test('a tell to an actor that the stop of its node has ended is logged there (law 28)', async (t) => {
+  const { world, to, warnings, sinks } = await connected(t, 'node to node')
+  const { ref } = await sinks(1)
+  to.system.onStop('actors-stopped', 'late tell', async () => {
+    ref.tell('put', { n: 0 })
+    await new Promise((resolve) => world.time.scheduler.after(100, resolve))
+  })
+  await world.during(to.system.stop())
+  t.regex(warnings.join(), /"put" .* dead letter \(stale-ref\)/)
+})

@@ -236,8 +236,7 @@ export class Sender {
   /** An ask that still waits here is left out of its frame instead. */
   #passOnAbort(pending: PendingAsk, correlation: number): void {
     pending.whenAborted(() => {
-      const { links, peer } = this.#association
-      const isUnderstood = (links.terms.features & Feature.aborts) !== 0 && peer.role !== 'client'
+      const isUnderstood = (this.#association.links.terms.features & Feature.aborts) !== 0
       if (pending.sent && this.#link !== null && isUnderstood) this.answer([Kind.abort, correlation], 0, null)
     })
   }

@@ -75,8 +75,7 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   tell(name: string, payload?: unknown): boolean {
     if (typeof name !== 'string') throw wrongName('tell', name)
-    // As for an actor that has stopped, a message to a node that is down is only a dead letter.
-    return this.send(name, payload) || this.#known === null
+    return this.send(name, payload)
   }
 
   override get reportsRejections(): boolean {
@@ -195,7 +194,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     this.#remoting.node.hooks?.leaving(this, name, payload, 'tell')
     const association = this.#association()
     if (association === null) {
-      this.#remoting.node.undelivered('node-down', this.toString(), name, payload, null)
+      const { node } = this.#remoting
+      // A client has no address, and may leave at any time.
+      if (this.address === '') node.undelivered('node-down', this.toString(), name, payload, null)
+      else node.dropped('node-down', this.toString(), name, payload, null)
       return false
     }
     // A client never learns the caller of a message, or its baggage.
@@ -228,7 +230,8 @@ export class RemoteRef<P> extends ActorRef<P> {
     try {
       const { caller, message } = pending
       const isClient = association.peer.role === 'client'
-      const contexts = isClient ? undefined : this.#contextsOfAsk(pending)
+      const ofMembers = isClient ? undefined : this.#contextsOfAsk(pending)
+      const contexts = pending.isAbortable ? withAbortable(ofMembers) : ofMembers
       if (caller === null || isClient) association.sender.ask(this.#to, this, message, payload, pending, contexts)
       else association.sender.sendWithCaller(this.#to, this, [caller, message, payload], pending, contexts)
     } catch (thrown) {
@@ -237,10 +240,9 @@ export class RemoteRef<P> extends ActorRef<P> {
     }
   }
 
-  #contextsOfAsk({ message, heldLimits, onRead, isAbortable }: OutgoingAsk): Encoded | undefined {
+  #contextsOfAsk({ message, heldLimits, onRead }: OutgoingAsk): Encoded | undefined {
     const traces = this.#contexts(message, 'ask')
-    const limits = heldLimits?.length ? withHeldLimits(traces, heldLimits) : traces
-    const contexts = isAbortable ? withAbortable(limits) : limits
+    const contexts = heldLimits?.length ? withHeldLimits(traces, heldLimits) : traces
     return onRead === undefined ? contexts : withReadTracking(contexts)
   }
 

@@ -8,9 +8,8 @@ import {
   isStopping,
   relayedByRouter,
   tryTell,
-  waitingFor,
 } from '@troupe/core/hooks/internal'
-import { askingFor, onAbort, warnLimited } from '@troupe/core/internal'
+import { askingFor, onAbort, waitingFor, warnLimited } from '@troupe/core/internal'
 import { passOn } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'

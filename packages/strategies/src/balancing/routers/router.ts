@@ -16,9 +16,8 @@ import {
   relayedByRouter,
   type SharedQueue,
   threadLoadOf,
-  waitingFor,
 } from '@troupe/core/hooks/internal'
-import { askingFor, Forwarded, is, type OptionCheck } from '@troupe/core/internal'
+import { askingFor, Forwarded, is, type OptionCheck, waitingFor } from '@troupe/core/internal'
 import { type AnyProtocol, passOn, refuse, refuseObserver, warnOfTell } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'
