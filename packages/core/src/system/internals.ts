@@ -9,6 +9,7 @@ export type SystemInternals = Pick<
   | 'askTimeoutMs'
   | 'census'
   | 'certificateRefusals'
+  | 'credentials'
   | 'declareDown'
   | 'declareStore'
   | 'hasMemberTable'

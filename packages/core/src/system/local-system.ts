@@ -125,6 +125,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
+  /** The settings by which nodes recognize their cluster. */
+  readonly credentials: Pick<SystemSettings, 'cluster' | 'secrets'>
   readonly rates: RateLimits | null
   /** Null without `admit`. */
   readonly requests: RequestAdmission | null
@@ -175,6 +177,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.clientKey = settings.role === 'client' ? id : null
     this.uid = this.clientKey === null ? id : clientUid(id)
     this.firstUid = this.uid
+    this.credentials = { cluster: settings.cluster, secrets: settings.secrets }
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
     this.supervise = settings.supervise

@@ -50,6 +50,7 @@ import {
 } from './encoding.ts'
 import { expireIfDisconnected, extendMember, extendNode, renewMember, renewNode } from './lease-statements.ts'
 import { laneCalls, waitingCalls } from './outbox-tables.ts'
+import { SchemaOwner } from './owner.ts'
 import { codeOf, PROCESS_ID, type Queries, type Runner } from './queries.ts'
 import { releaseOfFormat, SchemaRelease } from './release.ts'
 import { COMMIT_PARTS, DUPLICATE, type Features, OUTBOX_FORMAT, type Part, partsOf, stepOf } from './schema.ts'
@@ -93,6 +94,7 @@ export class PostgresDatabase implements Database {
   readonly #features: Features
   readonly #parts: readonly Part[]
   readonly #release: SchemaRelease
+  readonly #owner: SchemaOwner
   /** A deferral uses up the serial, so a repetition of these renewals may get an answer without having written its changes. */
   readonly #deferred = new WeakSet<Renewal>()
   /** Whether heartbeats take the lock that shows the end of this process. */
@@ -106,8 +108,9 @@ export class PostgresDatabase implements Database {
     queries: Queries,
     options: Features & { readonly schema: string; readonly quoted: string; readonly locks: boolean },
     title: string,
-    log: ActorSystem['log'],
+    system: ActorSystem,
   ) {
+    const { log } = system
     this.#queries = queries
     this.#log = log
     this.#schema = options.schema
@@ -117,11 +120,13 @@ export class PostgresDatabase implements Database {
     this.#locks = options.locks
     this.#parts = partsOf(options.quoted, options)
     this.#release = new SchemaRelease(queries, options.quoted, log)
+    this.#owner = new SchemaOwner(system, queries, options.quoted, title)
   }
 
   /** Protocols and paths travel as JSON, because `text` rejects NUL. */
   async members(renewal: Renewal): Promise<MemberChanges | Deferred> {
     if (!this.#isMigrated) await this.#migrate()
+    else if (!this.#owner.isRecorded) await this.#owner.check()
     const { uid, name, address, roles, appVersion, state, upNumber, leaseMs, downsExpired, registered } = renewal
     const json = (value: unknown): string => JSON.stringify(value)
     type Answer = Omit<MemberChanges, 'members' | 'registrations'> & {
@@ -181,7 +186,10 @@ export class PostgresDatabase implements Database {
 
   /** Runs no DDL on a current schema, so that later starts need no privilege to create anything. */
   async #migrate(): Promise<void> {
-    for (const part of this.#parts) await this.#migratePart(part)
+    const [required, ...optional] = this.#parts
+    await this.#migratePart(required!)
+    await this.#owner.check()
+    for (const part of optional) await this.#migratePart(part)
     // A node that could not settle calls must fail here, before it takes shards whose saves do that.
     if (this.#features.outbox === true) {
       const table = `${this.#quoted}.troupe_outbox`
@@ -238,6 +246,7 @@ export class PostgresDatabase implements Database {
   }
 
   async heartbeat(heartbeat: Heartbeat, known: readonly KnownSpace[], since = 0): Promise<Leases | Deferred> {
+    if (!this.#owner.isRecorded) await this.#owner.check()
     const { uid, name, leaseMs, offers, problem } = heartbeat
     const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
     type Answer = [Omit<Leases, 'release'> & { readonly format: number }, Leases['spaces'], number]

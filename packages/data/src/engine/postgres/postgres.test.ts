@@ -105,6 +105,42 @@ async function databaseOf(t, schema, pool = poolOf()) {
   return postgres(pool, { schema, ...PATIENT }).connect(system)
 }
 
+/** Uses a schema as a node with these options would at its start. */
+async function openAs(t, schema, options) {
+  const system = await createSystem({ name: 'a', log: false, ...options })
+  t.teardown(() => system.stop())
+  const database = postgres(admin, { schema, ...PATIENT }).connect(system)
+  await database.open('carts', 1, 'entities')
+  return { system, database }
+}
+
+const [OLD, NEW] = ['the old secret of the shop', 'the new secret of the shop']
+
+quickTest('a schema refuses another cluster or secret, until its owner is deleted', async (t) => {
+  const schema = newSchema()
+  await openAs(t, schema, { cluster: 'shop', secret: OLD })
+  await t.throwsAsync(openAs(t, schema, { secret: OLD }), { message: /belongs to the cluster "shop"/ })
+  await t.throwsAsync(openAs(t, schema, { cluster: 'shop' }), { message: /another secret/ })
+  const { message } = await t.throwsAsync(openAs(t, schema, { cluster: 'shop', secret: NEW }))
+  await admin.query(/DELETE .*/.exec(message)[0])
+  await t.notThrowsAsync(openAs(t, schema, { secret: NEW }))
+})
+
+slowTest('the owner of a schema can add a secret, and rotate it', async (t) => {
+  const schema = newSchema()
+  for (const secret of [undefined, OLD, [OLD, NEW], OLD, [NEW, OLD], NEW]) await openAs(t, schema, { secret })
+  await t.throwsAsync(openAs(t, schema, { secret: OLD }), { message: /another secret/ })
+})
+
+slowTest('a stranger cannot take a schema on which nodes of an earlier release run', async (t) => {
+  const schema = newSchema()
+  const { database } = await openAs(t, schema, {})
+  await database.members({ ...RENEWAL, uid: 'earlier' })
+  await admin.query(`DELETE FROM ${schema}.troupe_registrations WHERE uid = ''`)
+  await openAs(t, schema, { cluster: 'stranger' })
+  await t.notThrowsAsync(openAs(t, schema, { cluster: 'shop' }))
+})
+
 const Cart = protocol('cart')
 const cart = entity(
   Cart,

@@ -12,7 +12,7 @@ import { methodOf, type SqlTransaction } from './transaction-client.ts'
 export type { PostgresPool, SqlTransaction }
 
 export interface PostgresOptions {
-  /** The schema of Troupe's tables, which is created if it is missing. Each cluster needs its own. Default `troupe`. */
+  /** The schema of Troupe's tables, which is created if it is missing. It belongs to the first cluster that uses it. Default `troupe`. */
   readonly schema?: string
   /** The shards of a lost node move after this time, or as soon as the database sees its connections end. Default 5,000. */
   readonly leaseMs?: number
@@ -82,7 +82,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
         new Queries(system, pool, name, timeoutMs),
         { schema, quoted, outbox, overloads, views, locks },
         name,
-        system.log,
+        system,
       ),
   }
 }
