@@ -319,13 +319,21 @@ export function isRetryable(error: unknown): boolean {
 
 /** Describes `value` for messages, in 60 characters at most. */
 export function describe(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value.length > 48 ? `${value.slice(0, 48)}...` : value)
+  if (typeof value === 'string') {
+    const text = withoutSecrets(value)
+    return JSON.stringify(text.length > 48 ? `${text.slice(0, 48)}...` : text)
+  }
   if (value === null || typeof value !== 'object') return typeof value === 'function' ? 'a function' : String(value)
   try {
     return Array.isArray(value) ? 'an array' : `an object (${value.constructor?.name ?? 'no prototype'})`
   } catch {
     return UNREADABLE
   }
+}
+
+/** Hides the credentials and the query of a URL. A password may contain any character, also one that makes the URL invalid. */
+export function withoutSecrets(text: string): string {
+  return text.replace(/(:\/\/|^[\w-]*:(?!\/\/)).*@/s, '$1***@').replace(/(:\/\/.*?\?).+/s, '$1***')
 }
 
 /**

@@ -560,6 +560,29 @@ test('the error for a secret with a comma names the comma, and does not show the
   t.notRegex(message, /staple/)
 })
 
+test('the error for a setting shows no credentials or query of a URL', async (t) => {
+  for (const [name, value] of [
+    ['BACKUP_TO', 's3://key:hunter2@bucket/path'],
+    ['BACKUP_TO', 's3://key:a/b?hunter2+@c@bucket'],
+    ['BACKUP_TO', 's3://bucket?secret=hunter2'],
+    ['SEEDS', 'postgres://ada:hunter2@host/shop'],
+    ['SEEDS', 'ada:hunter2@host:7001'],
+    ['PORT', 'redis://:hunter2@host'],
+  ]) {
+    const { message } = await t.throwsAsync(startNode({ env: { [name]: value } }), { code: 'INVALID_OPTION' })
+    t.notRegex(message, /hunter2/)
+  }
+})
+
+slowTest('the log shows no password of a seed', async (t) => {
+  const { promise: warning, resolve } = Promise.withResolvers()
+  const seeds = [`ws://ada:hunter2@127.0.0.1:${await freePort()}`]
+  const log = (_level, _path, line) => line.includes('unreachable') && resolve(line)
+  const system = await createSystem({ name: 'a', transport: webSocketTransport(), seeds, log })
+  t.teardown(() => system.stop())
+  t.regex(await warning, /^(?!.*hunter2).*ws:\/\/\*\*\*@127/)
+})
+
 test('startNode names an invalid setting or option', async (t) => {
   await t.throwsAsync(startNode({ env: { SEEDS: 'a' } }), { message: /"SEEDS" must be the host and PORT/ })
   await t.throwsAsync(startNode({ env: { HOST: '0.0.0.0' } }), { message: /"ADVERTISE" must be/ })

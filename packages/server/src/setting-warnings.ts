@@ -38,6 +38,7 @@ const CHECKS = {
   KEEP_RELEASE: none,
   ROW_MEMORY_MIB: none,
   SEEDS: none,
+  TROUPE_GROUP_READS: yesOrNo,
   TROUPE_SECRET: secrets,
   TROUPE_TLS_CA: none,
   TROUPE_TLS_CERT: none,

@@ -66,6 +66,11 @@ export class Settings {
     return this.read(setting) !== undefined
   }
 
+  /** Whether a setting is there without a value. */
+  isEmpty(setting: string): boolean {
+    return this.#env[setting]?.trim() === ''
+  }
+
   name(fallback: string): string {
     return this.read('NAME') ?? fallback
   }

@@ -474,6 +474,11 @@ test('a reset without a TLS alert also points to the certificate of the node', a
   t.regex(await failureOf(t, { servers }), /"tls\.cert" and "tls\.key"/)
 })
 
+ava('natsTransport rejects an empty password or token, which would count as credentials', (t) => {
+  for (const login of [{ user: 'ada', password: '' }, { token: '' }])
+    t.throws(() => natsTransport({ servers: 'nats://127.0.0.1', ...login }), { message: /non-empty/ })
+})
+
 ava('natsTransport rejects invalid options without showing a password', (t) => {
   const servers = 'nats://127.0.0.1'
   const invalid = [

@@ -77,6 +77,11 @@ export function settingsOf(options: NatsTransportOptions): Settings {
       'an object with both "cert" and "key", or neither',
       Object.keys(tls).join(', '),
     )
+  for (const name of ['password', 'token'] as const) {
+    const value: unknown = options[name]
+    if (value !== undefined && (typeof value !== 'string' || value === ''))
+      throw new InvalidOptionError(WHERE, name, 'a non-empty string', value === '' ? value : typeof value)
+  }
   if (options.password !== undefined && options.user === undefined)
     throw new InvalidOptionError(WHERE, 'user', 'set together with "password"', undefined)
   const servers = urlsOf(options.servers).map((url) => serverOf(url, options))
@@ -110,8 +115,8 @@ const checks: Readonly<Record<Exclude<keyof NatsTransportOptions, 'servers'>, Op
       ? null
       : `a subject of at most ${MAX_NAME_LENGTH} letters, digits, _ and -, with dots between its parts`,
   user: is.string,
-  password: is.string,
-  token: is.string,
+  password: is.anything,
+  token: is.anything,
   authenticator: is.function,
   tls: is.object,
   insecure: is.boolean,

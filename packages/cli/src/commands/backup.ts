@@ -1,3 +1,4 @@
+import { fileMode } from '@troupe/core/internal'
 import { createReadStream, existsSync, fsync, type Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
@@ -294,7 +295,7 @@ async function save<Summary>(
   const isDirect = found !== null && !found.isFile()
   const path = found?.isFile() ? await realpath(given) : given
   const partial = isDirect ? path : `${path}.${process.pid}.partial`
-  const handle = await open(partial, 'w', 0o600)
+  const handle = await open(partial, 'w', fileMode())
   try {
     const summary = await check(copied(chunks, (chunk) => handle.writeFile(chunk)))
     if (isDirect) return summary

@@ -30,6 +30,12 @@ async function startHost(t, env) {
   return { url: /gateway: (\S+)/.exec(out.text)?.[1], out, end }
 }
 
+test('a gateway refuses an empty password', async (t) => {
+  const { url, out } = await startHost(t, { FILES_PASSWORD: ' ', DATA_FOLDER: emptyFolder(t) })
+  await until('it explains', () => out.text.includes('FILES_PASSWORD'))
+  t.is(url, undefined)
+})
+
 async function hostsJoinAndDrain(t, database) {
   const folder = emptyFolder(t)
   const ports = [await freePort(), await freePort(), await freePort(), await freePort()]

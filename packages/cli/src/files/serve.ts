@@ -77,6 +77,8 @@ async function gatewayOptions(settings: Settings): Promise<GatewayOptions> {
       // The value is not shown, because it may be the key itself.
       throw settings.invalid(setting, 'the path of a PEM file that this user can read', code)
     })
+  // A variable that a script has failed to fill must not open the gateway.
+  if (settings.isEmpty('FILES_PASSWORD')) throw settings.invalid('FILES_PASSWORD', 'a long random text, or unset', '')
   const hasTls = settings.has('FILES_TLS_CERT') || settings.has('FILES_TLS_KEY')
   return {
     host: settings.host('FILES_HOST'),

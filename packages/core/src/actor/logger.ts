@@ -86,11 +86,12 @@ function withBigInts(_name: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value
 }
 
-/** Catches errors of a sink and writes them to standard error. The log line is lost. */
+/** Catches errors of a sink and writes them to standard error. The log line is lost. Hides the credentials of URLs. */
 export function guarded(sink: LogSink): LogSink {
   return (level, path, message, data) => {
     try {
-      sink(level, path, message, data)
+      // JavaScript can pass any value as the message.
+      sink(level, path, typeof message === 'string' ? message.replace(/:\/\/[^\s/]*@/g, '://***@') : message, data)
     } catch (error) {
       console.error(`${oneLine(`the logger threw an error while logging "${message}" for ${path}:`)} ${stackOf(error)}`)
     }

@@ -21,10 +21,13 @@ import {
   type OpenOptions,
   Serial,
 } from './disk.ts'
+import { fileMode, folderMode, makeFolderPrivate, makePrivate } from './private-files.ts'
 
 /**
  * Keeps files in `folder` on the host's disk, and makes that folder when first needed. Storages lock their names in it, so a
  * second process that starts with the same folder is rejected. Files that you open yourself are not locked.
+ *
+ * The folder and its files are private to the user of the process. With `TROUPE_GROUP_READS=yes`, its group may read them.
  *
  * A storage holds its lock from `load` until `close`. Network file systems lock across machines if they support `flock`. An NFS 4
  * server keeps a failed machine's locks for about 90 s. An NFS 3 server keeps them until that machine restarts.
@@ -60,6 +63,7 @@ class NodeDisk implements Disk {
   #opens: Opens | null = null
   readonly #open = new Map<string, NodeFile>()
   #made = false
+  #isPrivate = false
 
   constructor(folder: string) {
     this.#folder = resolve(folder)
@@ -71,12 +75,14 @@ class NodeDisk implements Disk {
       checkOptions('disk.open', options, { create: is.boolean })
       if (this.#open.has(name)) throw new FileInUseError(name, 'open')
       const create = options?.create === false ? 0 : constants.O_CREAT
-      await this.#makeFolder()
-      const handle = await attempt('open', name, () => open(join(this.#folder, name), constants.O_RDWR | create))
-      const { size, ino } = await attempt('open', name, () => handle.stat()).catch(async (error: unknown) => {
+      await this.#makePrivateFolder()
+      const path = join(this.#folder, name)
+      const handle = await attempt('open', name, () => open(path, constants.O_RDWR | create, fileMode()))
+      const { size, ino, mode } = await attempt('open', name, () => handle.stat()).catch(async (error: unknown) => {
         await handle.close()
         throw error
       })
+      if ((mode & 0o777) !== fileMode()) makePrivate(path)
       const file = new NodeFile(name, handle, size, { folder: this.#folder, ino }, () => this.#open.delete(file.name))
       this.#open.set(name, file)
       return file
@@ -85,7 +91,7 @@ class NodeDisk implements Disk {
 
   async list(): Promise<string[]> {
     const names = await this.#shared('list', async () => {
-      await this.#makeFolder()
+      await this.#makePrivateFolder()
       const entries = await attempt<Dirent[]>('list', null, () => readdir(this.#folder, { withFileTypes: true }))
       return entries
         .filter((entry) => entry.isFile() && isFileName(entry.name))
@@ -138,7 +144,7 @@ class NodeDisk implements Disk {
     await this.#names.run(() => {
       // The folder may have been deleted since it was made.
       this.#made = false
-      return this.#makeFolder()
+      return this.#makePrivateFolder()
     })
     const path = join(this.#folder, `.${name}.lock`)
     await handOvers.get(path)?.()
@@ -195,9 +201,17 @@ class NodeDisk implements Disk {
     return call
   }
 
+  /** A mere `sync` does without this, because its folder may be any folder of the user. */
+  async #makePrivateFolder(): Promise<void> {
+    await this.#makeFolder()
+    if (this.#isPrivate) return
+    await attempt('make', null, async () => makeFolderPrivate(this.#folder))
+    this.#isPrivate = true
+  }
+
   async #makeFolder(): Promise<void> {
     if (this.#made) return
-    const made = await attempt('make', null, () => makeFolder(this.#folder))
+    const made = await attempt('make', null, () => makeFolder(this.#folder, folderMode()))
     this.#made = true
     if (made === undefined || process.platform === 'win32') return
     // Names in a folder are durable only if the folder's own name is.
@@ -399,14 +413,15 @@ async function reopenSyncing({ fd }: FileHandle): Promise<FileHandle | null> {
  * Makes a folder and its parents, if they do not exist. Node's option `recursive` never ends in folders such as /proc, which
  * take no new folder and say that the path does not exist.
  *
+ * @param mode that of the folder itself. Those above it get the default, because they may hold the folders of other users
  * @returns the topmost folder that was made
  */
-export async function makeFolder(folder: string): Promise<string | undefined> {
+export async function makeFolder(folder: string, mode?: number): Promise<string | undefined> {
   if (await isFolder(folder)) return undefined
   const above = dirname(folder)
   const made = above === folder ? undefined : await makeFolder(above)
   try {
-    await mkdir(folder)
+    await mkdir(folder, mode)
     return made ?? folder
   } catch (error) {
     // Another process may have made it meanwhile.
@@ -476,13 +491,13 @@ async function lockFile(path: string): Promise<FileHandle | string> {
   const flags = constants.O_RDWR | constants.O_CREAT
   let handle: FileHandle
   try {
-    handle = await open(path, flags | EXCLUSIVE)
+    handle = await open(path, flags | EXCLUSIVE, fileMode())
   } catch (error) {
     const code = codeOf(error)
     if (EXCLUSIVE !== 0 && (code === 'EAGAIN' || code === 'EBUSY')) return ownerIn(path)
     if (EXCLUSIVE === 0 || (code !== 'EOPNOTSUPP' && code !== 'ENOTSUP')) throw error
     warn(path, toError(error).message)
-    return open(path, flags)
+    return open(path, flags, fileMode())
   }
   try {
     if (EXCLUSIVE === 0 && !(await flock(handle.fd, path))) {

@@ -1,4 +1,4 @@
-import { TroupeError } from '../errors.ts'
+import { TroupeError, withoutSecrets } from '../errors.ts'
 
 /** `dial` was called before `listen`, which gives the transport its runtime. */
 export class NotListeningError extends TroupeError {
@@ -80,7 +80,7 @@ export class DialError extends TroupeError {
 
   /** @param options `retryable: false` for an invalid address. Default true */
   constructor(address: string, why: string, options?: ErrorOptions & { readonly retryable?: boolean }) {
-    super(`cannot connect to ${address}: ${why}`, options)
+    super(`cannot connect to ${withoutSecrets(address)}: ${why}`, options)
     this.retryable = options?.retryable ?? true
   }
 }

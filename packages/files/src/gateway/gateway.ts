@@ -51,7 +51,7 @@ const PAUSE_MS = 2_000
 /** @throws without a required password, and what `listen` says: EADDRINUSE, EACCES, ... */
 export async function startGateway(files: FileSystem, options: GatewayOptions): Promise<Gateway> {
   const { port, host = '127.0.0.1', password, tls, stallMs = 300_000 } = options
-  if (password === '') throw new Error('the password of the gateway is empty: set FILES_PASSWORD to a long random text')
+  if (password?.trim() === '') throw new Error('the password of the gateway is empty: set FILES_PASSWORD to a long random text')
   if (password === undefined && !isLoopback(host))
     throw new Error(`a gateway on "${host}" requires a password: set FILES_PASSWORD, or set FILES_HOST to 127.0.0.1`)
   const digest = password === undefined ? undefined : digestOf(password)
@@ -126,7 +126,7 @@ function refuseHost(request: IncomingMessage, response: ServerResponse): void {
  * count, as in all settings, because a client may have read the same variable with it.
  */
 function digestOf(password: string): Uint8Array {
-  const significant = password.trim() || password
+  const significant = password.trim()
   return hash('sha256', significant, 'buffer')
 }
 

@@ -4,7 +4,7 @@
 #
 # The database and two nodes:
 #
-#   export TROUPE_SECRET=$(openssl rand -hex 32) CONSOLE_TOKEN=$(openssl rand -hex 32)
+#   [ -f .env ] || printf 'TROUPE_SECRET=%s\nCONSOLE_TOKEN=%s\n' $(openssl rand -hex 32) $(openssl rand -hex 32) > .env
 #   docker compose up --build
 x-node: &node
   build: .

@@ -1,3 +1,4 @@
+import { fileMode, makePrivate } from '@troupe/core/internal'
 import type * as lmdb from 'lmdb'
 import { CorruptFileError, isShortage } from '../corrupt-file.ts'
 import { CheckedCommit, type Committed, EMPTY } from './pages/checked-commit.ts'
@@ -73,7 +74,8 @@ export class LmdbFile implements RowFile {
     this.#engine = engine
     this.#sealOf = sealOf
     this.#isSealed = stamp !== null
-    this.#descriptor = fs().openSync(path, stamp === null ? 'w+' : 'r')
+    this.#descriptor = fs().openSync(path, stamp === null ? 'w+' : 'r', fileMode())
+    if (stamp !== null) makePrivate(path)
     this.#pages = new CheckedPages(this.#readAt.bind(this), cache, stamp?.checksums)
     try {
       if (stamp !== null) this.#committed = { entries: this.#pages.readMeta().entries, freeSum: stamp.freeSum }
@@ -232,6 +234,7 @@ export class LmdbFile implements RowFile {
     this.#environment ??= this.#engine.open({
       path: this.name,
       noSubdir: true,
+      permissionsMode: fileMode(),
       noSync: true,
       overlappingSync: false,
       eventTurnBatching: false,
@@ -256,7 +259,7 @@ export class LmdbFile implements RowFile {
     const stamp = { ...measured, checksums: this.#pages.save(), freeSum: this.#committed.freeSum }
     this.#isSealed = true
     // No sync: a seal that is lost or torn only costs a rebuild.
-    await fs().promises.writeFile(`${this.name}-seal`, this.#sealOf(stamp, note))
+    await fs().promises.writeFile(`${this.name}-seal`, this.#sealOf(stamp, note), { mode: fileMode() })
   }
 
   // Closing

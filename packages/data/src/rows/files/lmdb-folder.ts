@@ -1,5 +1,5 @@
 import { DiskFailedError, DiskFullError } from '@troupe/core'
-import { checksum, DataCodec } from '@troupe/core/internal'
+import { folderMode, checksum, DataCodec } from '@troupe/core/internal'
 import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'
@@ -60,7 +60,7 @@ export class LmdbFolder implements RowFolder {
   async create(replica: string, beside?: string): Promise<RowFile> {
     const engine = await this.#engine()
     if (engine instanceof Error) throw engine
-    await fs().promises.mkdir(this.#path, { recursive: true })
+    await fs().promises.mkdir(this.#path, { recursive: true, mode: folderMode() })
     const taken = numbersOf(replica, await fs().promises.readdir(this.#path))
     // Numbers are used again, because lmdb-js remembers each name that it has opened.
     let number = 1
@@ -133,7 +133,7 @@ export class LmdbFolder implements RowFolder {
     for (const name of await this.#list()) {
       const { keyspace, replica } = FILE.exec(name)?.groups ?? {}
       if (keyspace === undefined || !isMeant(`${keyspace}/${replica}`)) continue
-      await fs().promises.mkdir(`${this.#path}/${place}`, { recursive: true })
+      await fs().promises.mkdir(`${this.#path}/${place}`, { recursive: true, mode: folderMode() })
       await fs().promises.rename(`${this.#path}/${name}`, `${this.#path}/${place}/${name}`)
     }
   }

@@ -1,6 +1,5 @@
-import { mkdirSync } from 'node:fs'
 import { InvalidOptionError } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { ensurePrivateFolder, is, requireOptions } from '@troupe/core/internal'
 import { LmdbMissingError } from '../corrupt-file.ts'
 import type { RowStore } from '../table.ts'
 import { FileRows } from './file-rows.ts'
@@ -21,7 +20,7 @@ export async function lmdbRows(options: { readonly path: string }): Promise<RowS
   })
   const { path } = options
   try {
-    mkdirSync(path, { recursive: true })
+    ensurePrivateFolder(path)
   } catch (error) {
     throw new InvalidOptionError('lmdbRows', 'path', `a writable folder (${String(error)})`, path)
   }

@@ -2,7 +2,6 @@ import { hash } from 'node:crypto'
 import {
   closeSync,
   existsSync,
-  mkdirSync,
   openSync,
   readSync,
   rmSync,
@@ -13,7 +12,7 @@ import {
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { InvalidOptionError } from '@troupe/core'
-import { DataCodec, FrameTooLargeError, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import { ensurePrivateFolder, fileMode, DataCodec, FrameTooLargeError, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
 import type { Database, open as openLmdb, RootDatabase } from 'lmdb'
 import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { exactKey } from './exact-key.ts'
@@ -142,10 +141,12 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
 
   /** @returns null if the file has invalid pages */
   static async #start<V>(open: typeof openLmdb, options: LmdbStoreOptions): Promise<LmdbStore<V> | null> {
+    ensurePrivateFolder(options.path)
     checkRoom(options.path)
     // `noSubdir`: it takes a path with a dot for that of a file, unless it is told. `eventTurnBatching`: with it, a commit that
     // fails rejects a promise that nobody can catch, and Node ends the process (kriszyp/lmdb-js, issue 368).
-    const root = open({ path: options.path, noSubdir: false, eventTurnBatching: false })
+    const settings = { path: options.path, noSubdir: false, eventTurnBatching: false, permissionsMode: fileMode() }
+    const root = open(settings)
     try {
       return new LmdbStore<V>(root, options)
     } catch (error) {
@@ -430,7 +431,7 @@ class OutdatedKeys {
     if (this.#isMarked) return
     this.#isMarked = true
     try {
-      writeFileSync(join(this.#folder, MARK), '')
+      writeFileSync(join(this.#folder, MARK), '', { mode: fileMode() })
     } catch {
       // LMDB keeps using the deleted file until it is closed.
       discard(this.#folder)
@@ -507,7 +508,6 @@ const ROOM_BYTES = 256 * 1024
 /** LMDB maps a new lock file before that has room on the disk. Without any, the process would end with SIGBUS. */
 function checkRoom(folder: string): void {
   if (existsSync(join(folder, 'lock.mdb'))) return
-  mkdirSync(folder, { recursive: true })
   const { bavail, blocks, bsize } = statfsSync(folder)
   // File systems without a size have no blocks.
   if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new Error("the cache's disk is full; free some space")
