@@ -132,7 +132,7 @@ test.serial('the three nodes of the second part answer its requests while one is
   )
   const banners = await Promise.all(nodes.map(({ stdout }) => once(stdout, 'data')))
   // Two nodes form the cluster, so the third may get its replicas a moment later. A reader types more slowly than that.
-  await untilReplicated(/^dashboard: (\S+)$/m.exec(String(banners[0]))![1]!, nodes.length)
+  await untilReplicated(/^dashboard: (\S+)\/\?token=/m.exec(String(banners[0]))![1]!, nodes.length)
 
   t.plan(3)
   for (const [line, url, answer] of commands.matchAll(/^curl -X POST localhost(\S+) +# (.+)$|^kill -9 %1$/gm)) {

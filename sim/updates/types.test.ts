@@ -12,7 +12,7 @@ const run = commandRunner<Commands>()
 const KEYS = Array.from({ length: 20 }, (_, i) => `key-${i}`)
 
 async function untilReady(node) {
-  const [, url] = await node.waitFor(/dashboard: (\S+)/)
+  const [, url] = await node.waitFor(/dashboard: (http:\/\/[^/\s]+)/)
   return until(
     () => fetch(`${url}/readyz`),
     ({ ok }) => ok,

@@ -28,7 +28,7 @@ export async function serveCheckouts(): Promise<void> {
   const checkouts = openCheckouts(system, new Cards(SHOP_CARDS_URL), Number(SHOP_TEAS), Number(SHOP_RELEASE))
   const dashboard = await serveConsole(system)
   const http = createServer((request, response) => {
-    const answering = request.url === '/dashboard' ? Promise.resolve(dashboard.url) : answer(checkouts, request)
+    const answering = request.url === '/dashboard' ? Promise.resolve(dashboard.link) : answer(checkouts, request)
     answering.then(
       (body) => response.end(JSON.stringify(body ?? null)),
       (error: Error) => response.writeHead(error instanceof WorkflowError ? 409 : 503).end(error.message),

@@ -833,7 +833,7 @@ test('compose.yaml and kubernetes.yaml have settings that the program reads, and
 
 const OF_NODES = settingsOf('start-node.ts')
 const READ_BY_TROUPE = {
-  actors: ['NAME', 'CONSOLE_PORT', 'CONSOLE_TOKEN', 'ALLOW_ACTIONS'],
+  actors: ['NAME', 'CONSOLE_PORT', 'CONSOLE_TOKEN', 'CONSOLE_HOST', 'ALLOW_ACTIONS'],
   cluster: OF_NODES,
   entities: OF_NODES,
   'engines/postgres': OF_NODES.filter((name) => !['SEEDS', 'DATA_FOLDER', 'ROW_MEMORY_MIB', 'ZONE'].includes(name)),

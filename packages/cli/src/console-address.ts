@@ -1,4 +1,5 @@
 import { unescape as percentDecoded } from 'node:querystring'
+import { findUserToken } from '@troupe/console/internal'
 import { CALLED_WRONGLY, CommandError, type Terminal, UNREACHABLE } from './terminal.ts'
 
 /** Options of commands that query a running node. */
@@ -48,6 +49,14 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
   const token = tokenOf(options.token ?? url.searchParams.get('token') ?? env.TROUPE_TOKEN)
   const authorization = token === undefined ? basicOf(url) : `Bearer ${token}`
   return { url: `${url.origin}${segments.join('/')}`, authorization }
+}
+
+/** The header `Authorization` for a console that this user has started on this machine without a token. */
+export function ownAuthorization(url: string): string | undefined {
+  const { hostname, port } = new URL(url)
+  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
+  const token = isLoopback ? findUserToken(Number(port || 80)) : undefined
+  return token && `Bearer ${token}`
 }
 
 /**

@@ -5,7 +5,7 @@ import { text as textOf } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, NodeReport } from '@troupe/console/internal'
-import { consoleAddress, type NodeOptions } from './console-address.ts'
+import { consoleAddress, type NodeOptions, ownAuthorization } from './console-address.ts'
 import { CommandError, FAILED, plain, type Terminal, UNREACHABLE } from './terminal.ts'
 
 export type { NodeOptions }
@@ -126,8 +126,9 @@ export class ConsoleClient {
 
   #open(path: string, content: Content | null, signal?: AbortSignal): ClientRequest {
     const send = this.#url.startsWith('https:') ? httpsRequest : httpRequest
+    const authorization = this.#authorization ?? ownAuthorization(this.#url)
     const headers = {
-      ...(this.#authorization !== undefined && { authorization: this.#authorization }),
+      ...(authorization !== undefined && { authorization }),
       ...(content !== null && { 'content-type': content.type }),
     }
     return send(`${this.#url}${path}`, { method: content === null ? 'GET' : 'POST', headers, agent: false, signal })
@@ -157,7 +158,7 @@ export class ConsoleClient {
     if (status === 405)
       throw new CommandError(`The version of Troupe at ${this.#url} does not support ${path}. Update the node.`)
     // A console also answers 401 to a host name that it does not know.
-    if (status === 401 && typeof error === 'string' && error.startsWith('Send the token')) {
+    if (status === 401 && typeof error === 'string' && /^(Send the token|States and actions)/.test(error)) {
       const problem = this.#authorization?.startsWith('Bearer ') ? 'rejected the token' : 'needs a token'
       throw new CommandError(`The console at ${this.#url} ${problem}. Pass its token with --token or in TROUPE_TOKEN.`)
     }

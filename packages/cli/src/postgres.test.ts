@@ -99,7 +99,7 @@ else
       t.regex(output, pattern)
       return pattern.exec(output)[1]
     }
-    const url = await printed(/dashboard: (\S+)\n/)
+    const url = await printed(/dashboard: (\S+)\/\?token=\S+\n/)
     await printed(/ECONNREFUSED.*check that the server is running/)
     t.is((await fetch(`${url}/readyz`)).status, 503)
     t.regex(await doctor(server.url), /^warn database: not usable\n.*ECONNREFUSED/m)

@@ -8,6 +8,7 @@ import { FinalError, queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
 import { appearInConsole, serveConsole } from '../src/index.ts'
+import { findUserToken } from '../src/user-token.ts'
 
 /** How long a page may take over anything, on a machine that does much else. */
 const PATIENCE = { timeout: 50_000 }
@@ -62,6 +63,13 @@ async function stage(t: ExecutionContext): Promise<Stage> {
   return { url, a, systems: [a, b, c] }
 }
 
+/** The link that a node prints, with the fragment of the address. */
+function linkTo(url: string): string {
+  const link = new URL(url)
+  if (link.pathname === '/') link.searchParams.set('token', findUserToken(Number(link.port))!)
+  return link.href
+}
+
 async function open(t: ExecutionContext, url: string, width: number): Promise<Page> {
   const { CHROMIUM } = process.env
   if (CHROMIUM === undefined) throw new Error('npm run test:browser looks for a browser, and says where it is')
@@ -72,7 +80,7 @@ async function open(t: ExecutionContext, url: string, width: number): Promise<Pa
   page.on('pageerror', (error) => t.fail(error.message))
   // A file that the policy of the page refuses is such a message.
   page.on('console', (message) => message.type() === 'error' && t.fail(message.text()))
-  await page.goto(url, PATIENCE)
+  await page.goto(linkTo(url), PATIENCE)
   return page
 }
 
@@ -495,7 +503,7 @@ test.serial(
     }
     work()
     const other = await page.context().browser()!.newPage()
-    await other.goto(`${url}/#actors`, PATIENCE)
+    await other.goto(linkTo(`${url}/#actors`), PATIENCE)
     await other.locator('tbody tr').first().filter({ hasText: '/user/daily' }).waitFor(PATIENCE)
 
     await page.keyboard.press('Enter')

@@ -29,6 +29,7 @@ import { files } from './files.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
 import { History } from './history.ts'
 import { appearInConsole, type CheckResult, type ConsoleOptions, faultsOf, serveConsole } from './index.ts'
+import { findUserToken } from './user-token.ts'
 
 const ASK = { timeoutMs: 60_000 } as const
 
@@ -47,12 +48,18 @@ const worker = actor(Worker, () => ({
   },
 }))
 
+/** A request of the user who has started the console, unless it has headers of its own. */
+function fetch(url: string, init: RequestInit = {}): Promise<Response> {
+  const own = { authorization: `Bearer ${findUserToken(Number(new URL(url).port))}` }
+  return globalThis.fetch(url, { headers: own, ...init })
+}
+
 /** A node of a cluster of its own, with a console. */
 async function served(t: ExecutionContext, options: ConsoleOptions = {}) {
   const system = await createSystem({ name: 'a', log: false, supervise: alwaysRestart })
   t.teardown(() => system.stop())
   const { url } = await serveConsole(system, options)
-  const get = (path: string, headers: Record<string, string> = {}) => fetch(`${url}${path}`, { headers })
+  const get = (path: string, headers?: Record<string, string>) => fetch(`${url}${path}`, headers && { headers })
   const view = async (): Promise<ClusterView> => (await (await get('/statusz')).json()) as ClusterView
   return { system, url, get, view }
 }
@@ -496,6 +503,34 @@ test('a token keeps others out, except from health checks', async (t) => {
   const page = await get('/', { accept: 'text/html' })
   t.is(page.status, 401)
   t.regex(await page.text(), /<form action="\.\/">.*name="token"/s)
+})
+
+test('a console without a token shows anybody its status, and states only by its link', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const { url, link } = await serveConsole(system, { allowActions: true })
+  const other = await serveConsole(system)
+  const statusOf = async (path: string, init: RequestInit = {}) => (await globalThis.fetch(url + path, init)).status
+
+  for (const path of ['/', '/livez', '/readyz', '/statusz', '/metrics', '/cluster/members'])
+    t.is(await statusOf(path), 200, path)
+  for (const path of ['/actors', '/actor', '/entities', '/entities/saved', '/entity', '/part', '/follow'])
+    t.is(await statusOf(path), 401, path)
+  for (const path of ['/ask', '/tell', '/stop', '/backup', '/part'])
+    t.is(await statusOf(path, { method: 'POST' }), 401, path)
+
+  const cookieFrom = async (link: string) =>
+    (await globalThis.fetch(link, { redirect: 'manual' })).headers.get('set-cookie')!.split(';')[0]!
+  const ofOther = `Bearer ${new URL(other.link).searchParams.get('token')}`
+  t.is(await statusOf('/actors', { headers: { authorization: ofOther } }), 401)
+  const cookie = `${await cookieFrom(other.link)}; ${await cookieFrom(link)}`
+  t.is(await statusOf('/actors', { headers: { cookie } }), 200)
+})
+
+test('the link of a console does not contain a token that was given', async (t) => {
+  const { system } = await served(t)
+  const { url, link } = await serveConsole(system, { token: 'secret' })
+  t.is(link, url)
 })
 
 test('serveConsole refuses to listen for other machines without a token', async (t) => {

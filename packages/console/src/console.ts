@@ -10,7 +10,7 @@ import { clusterView, faultsOf } from './cluster-view.ts'
 import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, listEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
-import { cookieOf, Guard } from './guard.ts'
+import { Guard } from './guard.ts'
 import type { Fault } from './health/fault.ts'
 import { isHealthy } from './health/verdict.ts'
 import { Live } from './live.ts'
@@ -20,6 +20,7 @@ import { partsOf } from './parts.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
 import { json, streamEvents, streamLatest, text } from './responses.ts'
+import { makeUserToken } from './user-token.ts'
 
 export interface ConsoleOptions {
   /** Default 0: any free port. */
@@ -28,7 +29,8 @@ export interface ConsoleOptions {
   readonly host?: string
   /**
    * All routes except `/livez` and `/readyz` require it as `Authorization: Bearer TOKEN`. In a browser, enter the token in the
-   * form, or open `/?token=TOKEN` once. Default: none.
+   * form, or open `/?token=TOKEN` once. Default: the console makes one, which is in its `link`, and which the `troupe` command of
+   * the same user finds. The status and the metrics then need none.
    */
   readonly token?: string
   /**
@@ -48,6 +50,8 @@ export interface ConsoleOptions {
 export interface Console extends AsyncDisposable {
   /** As `http://127.0.0.1:9090`. */
   readonly url: string
+  /** Opens the dashboard. It contains the token if the console has made that. */
+  readonly link: string
   /** Closes the console before its system stops. */
   close(): Promise<void>
 }
@@ -112,21 +116,26 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
   if (token === undefined && !isLoopback(host))
     throw new InvalidOptionError('serveConsole', 'token', `set, because other machines can reach ${host}`, token)
   const agent = system.extension(nodeAgent)
-  const routes = new Routes(system, agent, checks, new Guard(token), new Actions(system, allowActions))
-  const server = createServer((request, response) => void routes.answer(request, response))
+  const server = createServer()
   // The upload of a backup may take longer than the default of 5 min.
   if (allowActions) server.requestTimeout = 6 * 3_600_000
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
     server.listen(port, host, resolve)
   })
+  const address = server.address() as AddressInfo
+  const url = urlOf(address)
+  const ownToken = token ?? makeUserToken(address.port)
+  const guard = new Guard(ownToken, token === undefined ? address.port : null)
+  const routes = new Routes(system, agent, checks, guard, new Actions(system, allowActions))
+  server.on('request', (request, response) => void routes.answer(request, response))
   // Kubernetes asks until the end whether this node is ready.
   const forget = system.onStop('connections-closed', 'console', () => closed(server))
   const close = (): Promise<void> => {
     forget()
     return closed(server)
   }
-  return { url: urlOf(server.address() as AddressInfo), close, [Symbol.asyncDispose]: close }
+  return { url, link: token === undefined ? `${url}/?token=${ownToken}` : url, close, [Symbol.asyncDispose]: close }
 }
 
 /** Shows this node in the consoles of other nodes, without one of its own. */
@@ -186,6 +195,9 @@ const HEADERS = {
 const QUERY_MS = 4_000
 const QUERY = { timeoutMs: QUERY_MS } as const
 
+/** The routes that show no state and no payload, beside the dashboard's files. */
+const STATUS_ROUTES = new Set(['/metrics', '/statusz', '/live', '/cluster/members', '/cluster/events', '/explain'])
+
 const NO_NODE = 'No node with that uid has a console. "/statusz" lists the nodes.'
 const NO_ACTOR = 'This actor has stopped, or never existed.'
 
@@ -236,9 +248,9 @@ class Routes {
   async #route(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // A proxy that strips a prefix may leave two slashes, which would start a host name.
     const { pathname, searchParams } = new URL((request.url ?? '/').replace(/^\/+/, '/'), 'http://console')
+    const access = this.#guard.accessOf(request)
     if (request.method === 'POST' && this.#actions.has(pathname)) {
-      const refusal = this.#guard.refusal(request)
-      if (refusal !== null) return json(response, 401, { error: refusal })
+      if (access !== 'all') return json(response, 401, { error: this.#guard.refusal(access) })
       const answer = await this.#actions.perform(pathname, request, response)
       return answer === null ? undefined : json(response, answer.status, answer.body)
     }
@@ -247,20 +259,21 @@ class Routes {
       return json(response, 405, { error: `${pathname} is read-only. Use GET.` })
     }
     if (pathname === '/livez') return text(response, 200, 'ok\n')
-    const refusal = this.#guard.refusal(request)
-    if (pathname === '/readyz') return this.#answerReadiness(response, refusal === null)
+    if (pathname === '/readyz') return this.#answerReadiness(response, access !== 'probes')
     const token = searchParams.get('token')
     if (pathname === '/' && token !== null && this.#guard.accepts(token)) {
       // Removes the token from the address bar and the history.
-      response.writeHead(303, { location: './', 'set-cookie': cookieOf(token) })
+      response.writeHead(303, { location: './', 'set-cookie': this.#guard.cookieOf(token) })
       return void response.end()
     }
-    if (refusal !== null) {
+    const asset = assetAt(pathname)
+    const isOfStatus = asset !== null || STATUS_ROUTES.has(pathname)
+    if (access === 'probes' || (access === 'status' && !isOfStatus)) {
+      const refusal = this.#guard.refusal(access)
       const status = token === null ? 401 : 403
-      const isPage = pathname === '/' && this.#guard.asksForToken && /\btext\/html\b/.test(request.headers.accept ?? '')
+      const isPage = pathname === '/' && this.#guard.isConfigured && /\btext\/html\b/.test(request.headers.accept ?? '')
       return isPage ? sendAsset(response, status, assetAt('/login.html')!) : json(response, status, { error: refusal })
     }
-    const asset = assetAt(pathname)
     if (asset !== null) return sendAsset(response, 200, asset)
     switch (pathname) {
       case '/metrics': {

@@ -1,4 +1,4 @@
-import { type ConsoleOptions, serveConsole } from '@troupe/console'
+import { type Console, type ConsoleOptions, serveConsole } from '@troupe/console'
 import { type ActorSystem, type CreateSystemOptions, createSystem } from '@troupe/core'
 import { reportJoin } from './processes/child.ts'
 
@@ -10,8 +10,8 @@ export interface LaunchPlan {
   /** Declares the store, so that the console never reports a node as ready without it. */
   readonly prepare?: (system: ActorSystem) => unknown
   readonly console: ConsoleOptions
-  /** Starts the application. @param url the address of the console */
-  readonly start: (system: ActorSystem, url: string) => unknown
+  /** Starts the application. */
+  readonly start: (system: ActorSystem, console: Console) => unknown
   /** Returns the error to throw if the system or the console cannot start. */
   readonly explain: (error: Error, part: 'system' | 'console') => Error
 }
@@ -30,10 +30,10 @@ async function start(plan: LaunchPlan): Promise<ActorSystem> {
   for (const warning of plan.warnings ?? []) system.log.warn(warning)
   try {
     await plan.prepare?.(system)
-    const { url } = await serveConsole(system, plan.console).catch((error) => {
+    const served = await serveConsole(system, plan.console).catch((error) => {
       throw plan.explain(error, 'console')
     })
-    await plan.start(system, url)
+    await plan.start(system, served)
     return system
   } catch (error) {
     await system.stop()

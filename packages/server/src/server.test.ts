@@ -252,7 +252,14 @@ if (!hasIpv6) test.skip(`${IPV6} [needs IPv6]`, () => {})
 else
   slowTest(IPV6, async (t) => {
     const [PORT, CONSOLE_PORT] = [await freePort(), await freePort()].map(String)
-    const env = { HOST: '[::1]', PORT, CONSOLE_PORT, CONSOLE_TOKEN: 'token', DATA_FOLDER: emptyFolder(t) }
+    const env = {
+      HOST: '[::1]',
+      CONSOLE_HOST: '::',
+      PORT,
+      CONSOLE_PORT,
+      CONSOLE_TOKEN: 'token',
+      DATA_FOLDER: emptyFolder(t),
+    }
     const system = await startServer(optionsWith(env))
     t.teardown(() => system.stop())
     for (const host of ['[::1]', '127.0.0.1']) t.is((await fetch(`http://${host}:${CONSOLE_PORT}/livez`)).status, 200)
@@ -261,9 +268,10 @@ else
     await t.throwsAsync(startServer(second), { message: new RegExp(`\\[::1\\]:${PORT}`) })
   })
 
-test('CONSOLE_HOST keeps a console with a token on one interface, and never opens one without', (t) => {
+test('a console with a token listens on CONSOLE_HOST or HOST, and one without only on loopback', (t) => {
   const hostOf = (env) => new Settings('startServer', env).console().host
-  t.is(hostOf({ CONSOLE_TOKEN: 'token' }), '0.0.0.0')
+  t.is(hostOf({ CONSOLE_TOKEN: 'token' }), '127.0.0.1')
+  t.is(hostOf({ CONSOLE_TOKEN: 'token', HOST: '::' }), '::')
   t.is(hostOf({ CONSOLE_TOKEN: 'token', CONSOLE_HOST: '127.0.0.1' }), '127.0.0.1')
   t.is(hostOf({ CONSOLE_TOKEN: 'token', CONSOLE_HOST: '[::1]' }), '::1')
   t.is(hostOf({ CONSOLE_HOST: '0.0.0.0' }), '127.0.0.1')

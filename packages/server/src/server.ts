@@ -125,7 +125,7 @@ async function start({
       backupCredentials,
       options,
     }),
-    start: async (system, url) => {
+    start: async (system, { link }) => {
       defaultOrigins.set(system, origins)
       if (isAlone && options.seeds !== undefined)
         system.log.warn('this node has the option "seeds", but opens no port for other nodes; set SEEDS instead')
@@ -148,7 +148,7 @@ async function start({
           })
       }
       const data = engine?.name ?? resolve(settings.folder(port))
-      if (options.log !== false) console.log(`page: ${origins[0]}\ndata: ${data}\ndashboard: ${url}`)
+      if (options.log !== false) console.log(`page: ${origins[0]}\ndata: ${data}\ndashboard: ${link}`)
     },
   })
 }

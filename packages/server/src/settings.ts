@@ -225,9 +225,8 @@ export class Settings {
     const token = this.read('CONSOLE_TOKEN')
     const allowActions = this.read('ALLOW_ACTIONS') === 'yes'
     if (token === undefined) return { host: '127.0.0.1', port, allowActions }
-    // A socket on :: accepts IPv4 too, but cannot be opened on a machine without IPv6.
-    const host = this.read('CONSOLE_HOST') ?? (this.#usesIpv6 ? '::' : '0.0.0.0')
-    return { host: withoutBrackets(host), port, token, allowActions }
+    // A token opens no interface on which the node does not listen anyway.
+    return { host: this.host(this.has('CONSOLE_HOST') ? 'CONSOLE_HOST' : 'HOST'), port, token, allowActions }
   }
 
   get #usesIpv6(): boolean {

@@ -70,8 +70,8 @@ async function start({
     : await planMember(settings, { engine, backupCredentials, tls, insecure, options })
   return launch({
     ...plan,
-    start: (_, url) => {
-      if (options.log !== false) console.log(`dashboard: ${url}`)
+    start: (_, { link }) => {
+      if (options.log !== false) console.log(`dashboard: ${link}`)
     },
   })
 }

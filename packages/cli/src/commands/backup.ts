@@ -1,10 +1,10 @@
-import { fileMode } from '@troupe/core/internal'
 import { createReadStream, existsSync, fsync, type Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
 import { promisify } from 'node:util'
 import { FileInUseError, TroupeError } from '@troupe/core'
+import { fileMode } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import {
   type BackupSummary,

@@ -37,11 +37,11 @@ export async function node(file: string | undefined, options: NodeCommandOptions
       ...(token && { token }),
       allowActions: options.allowActions === true,
     },
-    start: async (system, url) => {
+    start: async (system, { url, link }) => {
       await start(system)
       const { name, address } = system
       if (options.json) terminal.out(JSON.stringify({ name, address, console: url }))
-      else terminal.out(`${name} listens on ${address}\ndashboard: ${url}`)
+      else terminal.out(`${name} listens on ${address}\ndashboard: ${link}`)
     },
     explain: withoutStack,
   })

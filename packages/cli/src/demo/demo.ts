@@ -45,7 +45,7 @@ export async function demo(options: DemoOptions, terminal: Terminal): Promise<nu
     const cluster = await start({ folder, size: NODES, port: 0, log: false })
     const demonstration = new Demonstration(cluster, folder, terminal)
     try {
-      terminal.out(`watch it at ${(await serveConsole(cluster.observer)).url}`)
+      terminal.out(`watch it at ${(await serveConsole(cluster.observer)).link}`)
       const status = await Promise.race([demonstration.run(files, generatedBytes), signal.status])
       if (status > FAILED) terminal.out('\ninterrupted: ending the processes, removing their data')
       return status

@@ -18,7 +18,7 @@ export interface NodeProcesses extends Cluster {
 }
 
 const PROGRAM = new URL(`node-process${extname(import.meta.url)}`, import.meta.url)
-/** The user's shell may have the settings of a real file system. An empty one counts as absent. */
+/** The user's shell may have the settings of a real file system. */
 const UNSET = Object.fromEntries(Object.keys(SETTINGS).map((setting) => [setting, undefined]))
 /** `startProcesses` starts at most so many together. */
 const MAX_FIRST = 100

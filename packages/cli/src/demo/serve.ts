@@ -40,7 +40,7 @@ export async function serve({ data, port, nodes: size }: ServeOptions, terminal:
       log: true,
     })
     try {
-      terminal.out(usage(cluster, folder, (await serveConsole(cluster.observer)).url))
+      terminal.out(usage(cluster, folder, (await serveConsole(cluster.observer)).link))
       const endSupervision = supervise(cluster, terminal)
       await signal.status
       endSupervision()

@@ -44,11 +44,11 @@ async function hostsJoinAndDrain(t, database) {
     .map((port) => `ws://127.0.0.1:${port}`)
     .join()
   const place = database === undefined ? { SEEDS } : { FILES_DATABASE_URL: database }
-  const operated = { CONSOLE_PORT: String(await freePort()), ALLOW_ACTIONS: 'yes' }
+  const operated = { CONSOLE_PORT: String(await freePort()), CONSOLE_TOKEN: 'secret', ALLOW_ACTIONS: 'yes' }
   const remove = (node) =>
     fetch(`http://127.0.0.1:${operated.CONSOLE_PORT}/remove`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: { authorization: 'Bearer secret', 'content-type': 'application/json' },
       body: JSON.stringify({ node }),
     })
   const start = (i) =>

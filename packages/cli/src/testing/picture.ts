@@ -15,9 +15,9 @@ const folder = await mkdtemp(join(tmpdir(), 'troupe-picture-'))
 const cluster = await startProcessCluster({ folder, size: 5, port: 0, log: false })
 const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
 try {
-  const { url } = await serveConsole(cluster.observer)
+  const { link } = await serveConsole(cluster.observer)
   const page = await browser.newPage({ viewport: { width: 1_100, height: 695 }, deviceScaleFactor: 1.5 })
-  await page.goto(url)
+  await page.goto(link)
   const client = new GatewayClient(cluster.url)
   let isOver = false
   const storing = (async () => {

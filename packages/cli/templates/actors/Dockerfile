@@ -8,7 +8,7 @@ WORKDIR /app
 COPY --from=dependencies /app .
 USER node
 # The console listens on all interfaces once CONSOLE_TOKEN is set.
-ENV CONSOLE_PORT=8080
+ENV CONSOLE_HOST=0.0.0.0 CONSOLE_PORT=8080
 EXPOSE 8080
 # Not `npm start`, which would not forward SIGTERM.
 CMD ["node", "src/main.ts"]

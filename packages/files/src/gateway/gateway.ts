@@ -51,7 +51,8 @@ const PAUSE_MS = 2_000
 /** @throws without a required password, and what `listen` says: EADDRINUSE, EACCES, ... */
 export async function startGateway(files: FileSystem, options: GatewayOptions): Promise<Gateway> {
   const { port, host = '127.0.0.1', password, tls, stallMs = 300_000 } = options
-  if (password?.trim() === '') throw new Error('the password of the gateway is empty: set FILES_PASSWORD to a long random text')
+  if (password?.trim() === '')
+    throw new Error('the password of the gateway is empty: set FILES_PASSWORD to a long random text')
   if (password === undefined && !isLoopback(host))
     throw new Error(`a gateway on "${host}" requires a password: set FILES_PASSWORD, or set FILES_HOST to 127.0.0.1`)
   const digest = password === undefined ? undefined : digestOf(password)

@@ -52,6 +52,7 @@ spec:
             - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
             # The address of the pod, which may be one of IPv6.
             - { name: HOST, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            - { name: CONSOLE_HOST, value: 0.0.0.0 } # for probes and port-forward; '::' on IPv6
             - { name: ADVERTISE, value: 'ws://$(NAME).nodes:7001' }
             - { name: SEEDS, value: 'ws://seats-0.nodes:7001,ws://seats-1.nodes:7001,ws://seats-2.nodes:7001' }
             - { name: CONSOLE_PORT, value: '8080' }

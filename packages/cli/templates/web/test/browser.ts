@@ -14,6 +14,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from 'p
 
 /** The time limit of each step. It is generous, because CI machines stall. */
 const TIMEOUT_MS = 60_000
+const CONSOLE_TOKEN = crypto.randomUUID()
 
 const executablePath =
   process.env.CHROMIUM ??
@@ -101,7 +102,7 @@ export async function startApp(
       ADVERTISE: '',
       TROUPE_SECRET: 'the secret of this test',
       CONSOLE_PORT: `${consolePort}`,
-      CONSOLE_TOKEN: '',
+      CONSOLE_TOKEN,
     }
     let child: ChildProcess | undefined
     let output = ''
@@ -142,7 +143,8 @@ export async function startApp(
   async function nodeOf(name: string, key: string): Promise<AppNode> {
     if (count === 1) return nodes[0]!
     const { console } = nodes.find((_, i) => ready.has(httpPorts[i]!))!
-    const read = async (path: string) => (await fetch(console + path)).json()
+    const headers = { authorization: `Bearer ${CONSOLE_TOKEN}` }
+    const read = async (path: string) => (await fetch(console + path, { headers })).json()
     const entity: { node?: string } = await read(`/entity?${new URLSearchParams({ name, key })}`)
     const members: { uid: string; name: string }[] = await read('/cluster/members')
     const node = nodes.find((node) => members.some(({ uid, name }) => uid === entity.node && name === node.name))

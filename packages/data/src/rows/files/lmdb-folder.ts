@@ -1,5 +1,5 @@
 import { DiskFailedError, DiskFullError } from '@troupe/core'
-import { folderMode, checksum, DataCodec } from '@troupe/core/internal'
+import { checksum, DataCodec, folderMode } from '@troupe/core/internal'
 import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'

@@ -1,18 +1,17 @@
 import { hash } from 'node:crypto'
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readSync,
-  rmSync,
-  statfsSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, existsSync, openSync, readSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { InvalidOptionError } from '@troupe/core'
-import { ensurePrivateFolder, fileMode, DataCodec, FrameTooLargeError, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import {
+  DataCodec,
+  ensurePrivateFolder,
+  FrameTooLargeError,
+  fileMode,
+  is,
+  NewerFormatError,
+  requireOptions,
+} from '@troupe/core/internal'
 import type { Database, open as openLmdb, RootDatabase } from 'lmdb'
 import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { exactKey } from './exact-key.ts'
