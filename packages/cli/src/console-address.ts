@@ -1,5 +1,5 @@
 import { unescape as percentDecoded } from 'node:querystring'
-import { findUserToken } from '@troupe/console/internal'
+import { userCookie } from '@troupe/console/internal'
 import { CALLED_WRONGLY, CommandError, type Terminal, UNREACHABLE } from './terminal.ts'
 
 /** Options of commands that query a running node. */
@@ -51,12 +51,10 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
   return { url: `${url.origin}${segments.join('/')}`, authorization }
 }
 
-/** The header `Authorization` for a console that this user has started on this machine without a token. */
-export function ownAuthorization(url: string): string | undefined {
+/** The user's own token goes only to this machine. As a cookie, it also works beside a `TROUPE_TOKEN` for another console. */
+export function cookieFor(url: string): string | undefined {
   const { hostname, port } = new URL(url)
-  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
-  const token = isLoopback ? findUserToken(Number(port || 80)) : undefined
-  return token && `Bearer ${token}`
+  return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname) ? userCookie(Number(port || 80)) : undefined
 }
 
 /**

@@ -5,7 +5,7 @@ import { text as textOf } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, NodeReport } from '@troupe/console/internal'
-import { consoleAddress, type NodeOptions, ownAuthorization } from './console-address.ts'
+import { consoleAddress, cookieFor, type NodeOptions } from './console-address.ts'
 import { CommandError, FAILED, plain, type Terminal, UNREACHABLE } from './terminal.ts'
 
 export type { NodeOptions }
@@ -126,9 +126,10 @@ export class ConsoleClient {
 
   #open(path: string, content: Content | null, signal?: AbortSignal): ClientRequest {
     const send = this.#url.startsWith('https:') ? httpsRequest : httpRequest
-    const authorization = this.#authorization ?? ownAuthorization(this.#url)
+    const cookie = cookieFor(this.#url)
     const headers = {
-      ...(authorization !== undefined && { authorization }),
+      ...(this.#authorization !== undefined && { authorization: this.#authorization }),
+      ...(cookie !== undefined && { cookie }),
       ...(content !== null && { 'content-type': content.type }),
     }
     return send(`${this.#url}${path}`, { method: content === null ? 'GET' : 'POST', headers, agent: false, signal })

@@ -1,6 +1,7 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
+import { findUserToken } from './user-token.ts'
 
 const COOKIE = 'troupe-console'
 
@@ -18,14 +19,13 @@ export class Guard {
   constructor(token: string, ownPort: number | null) {
     this.isConfigured = ownPort === null
     this.#token = hashOf(token)
-    // The ports of a host share their cookies.
-    this.#cookie = ownPort === null ? COOKIE : `${COOKIE}-${ownPort}`
+    this.#cookie = ownPort === null ? COOKIE : cookieNameOf(ownPort)
   }
 
   accessOf({ headers }: IncomingMessage): Access {
     const { authorization = '', cookie = '', host } = headers
     const bearer = /^Bearer +(\S.*)$/i.exec(authorization)?.[1]
-    if ((bearer === undefined ? this.#tokensIn(cookie) : [bearer]).some((token) => this.accepts(token))) return 'all'
+    if ([bearer ?? '', ...this.#tokensIn(cookie)].some((token) => this.accepts(token))) return 'all'
     return !this.isConfigured && isKnownHost(host) ? 'status' : 'probes'
   }
 
@@ -52,6 +52,17 @@ export class Guard {
     const own = cookies.split(/; */).filter((cookie) => cookie.startsWith(`${this.#cookie}=`))
     return own.map((cookie) => new URLSearchParams(cookie).get(this.#cookie) ?? '')
   }
+}
+
+/** The header `Cookie` for a console that this user has started on a port of this machine without a token. */
+export function userCookie(port: number): string | undefined {
+  const token = findUserToken(port)
+  return token && `${cookieNameOf(port)}=${token}`
+}
+
+/** The ports of a host share their cookies. */
+function cookieNameOf(port: number): string {
+  return `${COOKIE}-${port}`
 }
 
 const NO_TOKEN = 'Send the token as "Authorization: Bearer TOKEN", or open /?token=TOKEN in a browser.'

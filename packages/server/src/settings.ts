@@ -226,7 +226,8 @@ export class Settings {
     const allowActions = this.read('ALLOW_ACTIONS') === 'yes'
     if (token === undefined) return { host: '127.0.0.1', port, allowActions }
     // A token opens no interface on which the node does not listen anyway.
-    return { host: this.host(this.has('CONSOLE_HOST') ? 'CONSOLE_HOST' : 'HOST'), port, token, allowActions }
+    const host = this.read('CONSOLE_HOST') ?? this.host()
+    return { host: withoutBrackets(host), port, token, allowActions }
   }
 
   get #usesIpv6(): boolean {

@@ -58,6 +58,7 @@ import { type StopPhase, StopPhases } from './stop-phases.ts'
 
 /** The checked options of `createSystem` that a system needs, with or without a transport. */
 interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
+  readonly cluster: string
   readonly name: string
   readonly role: 'node' | 'client'
   readonly runtime: Runtime
