@@ -43,7 +43,7 @@ export { backoffMs } from './runtime/backoff.ts'
 export { isShortage, NewerFormatError, Serial } from './runtime/disk.ts'
 export { lostVariables } from './runtime/environment.ts'
 export { power } from './runtime/power.ts'
-export { ensurePrivateFolder, fileMode, folderMode, makePrivate } from './runtime/private-files.ts'
+export { ensurePrivateFolder, fileMode, folderMode } from './runtime/private-files.ts'
 export { RenewedMap, renewed } from './runtime/renewed.ts'
 export { runDetached } from './runtime/runtime.ts'
 

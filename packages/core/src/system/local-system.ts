@@ -30,7 +30,7 @@ import type { Rules } from '../remoting/clients/exposure.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
 import { type ClientRate, type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
 import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
-import { clientUid } from '../remoting/handshake/proofs.ts'
+import { clientUid, digestOfSecret } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
 import { TaskContext } from '../runtime/isolation.ts'
@@ -126,8 +126,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
-  /** The settings by which nodes recognize their cluster. */
-  readonly credentials: Pick<SystemSettings, 'cluster' | 'secrets'>
+  /** The name of this node's cluster, and digests of its secrets. */
+  readonly credentials: { readonly cluster: string; readonly secrets: readonly string[] }
   readonly rates: RateLimits | null
   /** Null without `admit`. */
   readonly requests: RequestAdmission | null
@@ -178,7 +178,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.clientKey = settings.role === 'client' ? id : null
     this.uid = this.clientKey === null ? id : clientUid(id)
     this.firstUid = this.uid
-    this.credentials = { cluster: settings.cluster, secrets: settings.secrets }
+    this.credentials = { cluster: settings.cluster, secrets: settings.secrets.map(digestOfSecret) }
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
     this.supervise = settings.supervise

@@ -154,3 +154,8 @@ export function equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {
   for (let i = 0; i < a.length; i++) difference |= a[i]! ^ b[i]!
   return difference === 0
 }
+
+/** Identifies a secret where it must not be stored. It is no valid proof for any link. */
+export function digestOfSecret(secret: Uint8Array): string {
+  return proofOf(secret, 'troupe digest', []).toHex()
+}

@@ -4,7 +4,6 @@
  * The record is a row of `troupe_registrations` with an empty uid and version 0. So it needs no DDL, and no release reads it as a
  * registration or deletes it.
  */
-import { scryptSync } from 'node:crypto'
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
@@ -14,8 +13,6 @@ interface Owner {
   readonly cluster: string
   readonly secrets: readonly string[]
 }
-
-const SALT = 'troupe schema owner'
 
 /** Keeps one node away from the schema of another cluster, whether or not that cluster runs. */
 export class SchemaOwner {
@@ -29,13 +26,11 @@ export class SchemaOwner {
 
   /** @param schema a quoted identifier */
   constructor(system: ActorSystem, queries: Queries, schema: string, title: string) {
-    const { cluster, secrets } = internalsOf(system).credentials
     this.#system = system
     this.#queries = queries
     this.#schema = schema
     this.#title = title
-    // The derivation is slow, so that a reader of the database cannot try weak secrets on it.
-    this.#own = { cluster, secrets: secrets.map((secret) => scryptSync(secret, SALT, 16).toString('hex')) }
+    this.#own = internalsOf(system).credentials
   }
 
   /**

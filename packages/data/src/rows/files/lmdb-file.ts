@@ -1,4 +1,5 @@
-import { fileMode, makePrivate } from '@troupe/core/internal'
+import { makePrivate } from '@troupe/core/hooks/internal'
+import { fileMode } from '@troupe/core/internal'
 import type * as lmdb from 'lmdb'
 import { CorruptFileError, isShortage } from '../corrupt-file.ts'
 import { CheckedCommit, type Committed, EMPTY } from './pages/checked-commit.ts'
