@@ -106,5 +106,4 @@ export type { Schema } from '../remoting/clients/exposure.ts'
 
 // For examples
 
-export { makePrivate } from '../runtime/private-files.ts'
 export { drawBelow } from '../runtime/random.ts'

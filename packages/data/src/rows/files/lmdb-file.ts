@@ -1,4 +1,3 @@
-import { makePrivate } from '@troupe/core/hooks/internal'
 import { fileMode } from '@troupe/core/internal'
 import type * as lmdb from 'lmdb'
 import { CorruptFileError, isShortage } from '../corrupt-file.ts'
@@ -76,7 +75,6 @@ export class LmdbFile implements RowFile {
     this.#sealOf = sealOf
     this.#isSealed = stamp !== null
     this.#descriptor = fs().openSync(path, stamp === null ? 'w+' : 'r', fileMode())
-    if (stamp !== null) makePrivate(path)
     this.#pages = new CheckedPages(this.#readAt.bind(this), cache, stamp?.checksums)
     try {
       if (stamp !== null) this.#committed = { entries: this.#pages.readMeta().entries, freeSum: stamp.freeSum }

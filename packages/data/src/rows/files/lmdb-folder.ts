@@ -1,5 +1,5 @@
 import { DiskFailedError, DiskFullError } from '@troupe/core'
-import { checksum, DataCodec, folderMode } from '@troupe/core/internal'
+import { checksum, DataCodec, ensurePrivateFolder, folderMode } from '@troupe/core/internal'
 import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'
@@ -44,6 +44,7 @@ export class LmdbFolder implements RowFolder {
   readonly #path: string
   readonly #engine: () => Promise<Engine | Error>
   readonly #cache = new PageCache()
+  #isPrivate = false
   /** The listing that all share who ask while it is in progress. */
   #listing: Promise<readonly string[]> | null = null
 
@@ -145,6 +146,12 @@ export class LmdbFolder implements RowFolder {
   #list(): Promise<readonly string[]> {
     this.#listing ??= fs()
       .promises.readdir(this.#path)
+      .then((names) => {
+        // An earlier release has left it readable for all.
+        if (!this.#isPrivate) ensurePrivateFolder(this.#path)
+        this.#isPrivate = true
+        return names
+      })
       .catch((error: { readonly code?: string }) => (error.code === 'ENOENT' ? [] : Promise.reject(error)))
       .finally(() => {
         this.#listing = null
