@@ -526,7 +526,7 @@ const parts: Readonly<Record<string, Taker>> = {
 
 /** Exports without options, and errors. */
 const others = `
-  SeededRandom askAll downAll extension fixedRate hash32 keepOldest
+  SeededRandom askAll downAll extension fixedRate forClients hash32 keepOldest
   memorySeeds protocol randomDispatch readinessOf realRuntime relayed staticSeeds tellAll
   diskDeliveryLog reachableServices topic topics watchServices fileSeeds nodeDisk
   events observe peers systemScheduler traceWith untilStopped
