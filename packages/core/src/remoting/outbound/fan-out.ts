@@ -7,7 +7,7 @@ import { FrameTooLargeError } from '../../errors.ts'
 /**
  * Sends one message to many actors, as `ref.tell` does. The payload is encoded only once for all remote actors.
  *
- * @returns the refs that have rejected it, for lack of room: `tell` returns false for them
+ * @returns the refs for which `tell` returns false: they lack room, or their node is down
  * @throws {NotSerializableError} when one of the actors is on another node and the payload has no CBOR form; those
  *   before it have been told
  * @throws {FrameTooLargeError} when the payload exceeds the limit of a receiver; all other actors have been told
