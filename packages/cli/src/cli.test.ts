@@ -670,7 +670,7 @@ slowTest('create starts a project from the template next, whose unit tests pass 
   const tests = runTestsOf(await createdProject(t, 'next'), ['unit'])
 
   t.is(tests.status, 0, tests.stdout + tests.stderr)
-  t.regex(tests.stdout, /^# pass 4$/m)
+  t.regex(tests.stdout, /^# pass 5$/m)
 })
 
 slowTest(

@@ -6,6 +6,7 @@ import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { balancer, group, LeastConnections, node, pool, RoundRobin } from '@troupe/strategies/balancing'
+import { cache, MemoryStore } from '@troupe/strategies/caching'
 import { activePassive, lease } from '@troupe/strategies/failover'
 import { replicaGroup, replicated } from '@troupe/strategies/replication'
 import { times } from '@troupe/test-tools/slow-suite'
@@ -297,4 +298,34 @@ async function check(t, seed) {
 test('a client reaches exactly what the rules list, and reads only the errors that are meant for it', async (t) => {
   t.timeout(600_000)
   for (let seed = 1; seed <= times(2, 200); seed++) await check(t, seed)
+})
+
+test("a client reads nothing that a cache's loader or a router's key function throws", async (t) => {
+  const world = new World({ seed: 1 })
+  const leak = () => {
+    throw new Error(SECRET)
+  }
+  const logged = []
+  let page = null
+  world.add('server', async (machine) => {
+    const system = await machine.createSystem({
+      admit: () => ({ id: 'ada' }),
+      expose: [exposed(Lobby, { messages: ['refs'] }), exposed(Order, { messages: ['get'] })],
+      log: (_level, _path, line, error) => void logged.push(`${line} ${inspect(error)}`),
+    })
+    const target = system.spawn(actor(Order, () => ({ get: () => 1 })))
+    const refs = [
+      cache(new MemoryStore({ maxEntries: 1 }), { load: leak }),
+      balancer({ strategy: new RoundRobin(), targets: [target], key: leak }),
+    ].map((definition) => system.spawn(definition))
+    system.register(Order, refs[0])
+    system.register(Lobby, system.spawn(actor(Lobby, () => ({ refs: () => refs }))))
+  })
+  world.add('page', async (machine) => (page = await machine.createClient({ seeds: machine.others })))
+  await world.start()
+  for (const ref of await world.during(page.find(Lobby).then((lobby) => lobby.ask('refs')))) {
+    const error = await t.throwsAsync(world.during(ref.ask('get', 'key')))
+    t.is(error.cause.causeCode, 'INTERNAL')
+    t.true(logged.some((line) => line.includes(error.message.split(' ').at(-1)) && line.includes(SECRET)))
+  }
 })

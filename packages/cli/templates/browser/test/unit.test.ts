@@ -35,5 +35,7 @@ test('a tab sees what another one writes, once, and another visitor does not', a
     break
   }
   await assert.rejects(stranger!.ask('notes', undefined, { timeoutMs: 60_000 }), /not allowed/)
+  await assert.rejects(stranger!.ask('write', note, { timeoutMs: 60_000 }), /not allowed/)
+  await assert.rejects(stranger!.follow('notes')[Symbol.asyncIterator]().next(), /not allowed/)
   for (const system of [...pages, server]) await system.stop()
 })

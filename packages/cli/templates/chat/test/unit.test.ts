@@ -56,6 +56,14 @@ test('a user can read a room between an invitation and leaving it', async (t) =>
   await assert.rejects(bob.tea.ask('history'), /not allowed/)
 })
 
+test("a user can neither read another user's rooms, nor join one uninvited", async (t) => {
+  const { ada, bob } = await setUp(t)
+  assert.deepEqual(await ada.user.ask('rooms'), ['ada/tea'])
+  await assert.rejects(clientEntities(bob.system, User).get('ada').ask('rooms'), /not allowed/)
+  await assert.rejects(bob.tea.ask('invite', 'bob'), /not allowed/)
+  await assert.rejects(bob.user.ask('invited', 'ada/tea'), /not listed/)
+})
+
 test('the server rejects a payload that fails its schema, and stores nothing', async (t) => {
   const { ada } = await setUp(t)
   for (const text of [' ', 'x'.repeat(2_001), { length: 1 }])

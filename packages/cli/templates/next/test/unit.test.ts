@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createSystem } from 'troupe'
+import { httpHandler } from 'troupe/server'
 import { manualRuntime, within } from 'troupe/testkit'
+import { rules } from '../src/access.ts'
 import { MAX_EVENTS } from '../src/protocol.ts'
 import { joinServices } from '../src/services.ts'
 import { PERIOD_MS } from '../src/subscription.ts'
@@ -14,7 +16,9 @@ process.env.ORIGIN = 'https://tasks.example.org'
 /** A node on virtual time, with ada's team. */
 async function start() {
   const runtime = manualRuntime()
-  const system = await createSystem({ name: 'test', runtime, log: false })
+  // A request names its team as its token.
+  const admit = ({ token }: { token?: string | undefined }) => ({ id: `member@${token}.example.org`, team: token })
+  const system = await createSystem({ name: 'test', runtime, log: false, admit, expose: [rules] })
   const sent: string[] = []
   const services = joinServices(system, async ({ to, subject }) => void sent.push(`${to}: ${subject}`))
   const run = <T>(work: Promise<T>) => within(runtime, work)
@@ -35,6 +39,21 @@ async function start() {
   }
   return { ...services, system, runtime, sent, run, team, pay, planAfter }
 }
+
+test('a team cannot read or enter another team', async () => {
+  const { system, run, team } = await start()
+  await run(team.ask('add', 'a plan'))
+  const handler = httpHandler(system)
+  async function statusOf(token: string, message: string): Promise<number> {
+    const url = `${process.env.ORIGIN}/troupe/entities/tenant/acme/${message}`
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+    return (await run(handler.fetch(new Request(url, { method: 'POST', headers, body: '0' })))).status
+  }
+  for (const message of ['board', 'events'])
+    assert.deepEqual([await statusOf('acme', message), await statusOf('rival', message)], [200, 403])
+  assert.equal(await statusOf('rival', 'enter'), 404)
+  await run(system.stop())
+})
 
 test('a payment lifts the limit once, and the plan ends 30 days after the last payment', async () => {
   const { system, sent, run, team, pay, planAfter } = await start()
