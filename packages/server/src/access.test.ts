@@ -44,7 +44,7 @@ const ROUTERS = ['balancer', 'group', 'counting group']
 function generate(seed) {
   const random = new SeededRandom(seed)
   const pick = (values) => values[random.below(values.length)]
-  const some = (values, share) => values.filter(() => random.next() < share)
+  const some = (values, share) => values.filter(() => random.below(100) < 100 * share)
   /** @returns null for no rule. `granted` has the arguments for which `allow` is true */
   const ruleOf = (names, keys) => {
     if (random.below(5) === 0) return null
@@ -147,8 +147,12 @@ async function deploy(world, program, reached, logged) {
       const handlers = (ctx) => handlersOf(ctx, reached, refuser)
       const definitionOf = (id) => actor(protocol(id), handlers, { supervise: alwaysResume })
       system.register(Refuser, system.spawn(actor(Refuser, (ctx) => handlersOf(ctx, new Set(), null))))
+      const withState = (ctx) => {
+        const state = ctx.state({ isOpen: false })
+        return { ...handlers(ctx), open: () => void (state.isOpen = true) }
+      }
       const stored = { inMemory: true, shards: 2 }
-      const types = new Map(TYPES.map((type) => [type, entities(system, entity(protocol(type), handlers), stored)]))
+      const types = new Map(TYPES.map((type) => [type, entities(system, entity(protocol(type), withState), stored)]))
       const order = workflow(Order, async () => {
         throw new FinalError(SECRET)
       })
@@ -180,12 +184,20 @@ async function refsOf({ receivers }, { system, definitionOf, types, single, repl
     replicated: () => replicas,
     child: ({ id }) => system.spawn(actor('parent', (ctx) => ({ get: () => ctx.spawn(definitionOf(id)) }))).ask('get'),
     remote: () => system.findAll(protocol('far')).find(({ nodeUid }) => nodeUid !== system.uid),
-    entity: ({ type, key }) => types.get(type).get(key),
+    async entity({ type, key }) {
+      const ref = types.get(type).get(key)
+      // A router drops an entity that has no state.
+      await ref.ask('open')
+      return ref
+    },
     pool: ({ id }) => system.spawn(pool(definitionOf(id), { size: 2, strategy: new LeastConnections() })),
     node: ({ id }) => system.spawn(node(definitionOf(id), { supervise: alwaysResume })),
     singleton: () => single,
-    standby: ({ id }) =>
-      system.spawn(activePassive({ lease: system.spawn(lease()), owner: 'one', service: () => definitionOf(id) })),
+    standby({ id }) {
+      // A candidate resigns if its own child fails.
+      const service = () => node(definitionOf(id), { supervise: alwaysResume })
+      return system.spawn(activePassive({ lease: system.spawn(lease()), owner: 'one', service }))
+    },
   }
   const routers = {
     balancer: (target) => balancer({ strategy: new RoundRobin(), targets: [target] }),
@@ -291,13 +303,17 @@ async function check(t, seed) {
   }
   await during(Promise.all(pending))
   await world.advance(2_000)
-  t.deepEqual(answers, expected, `seed ${seed}`)
-  t.deepEqual([...reached].sort(), listed.sort(), `seed ${seed}`)
+  const wrong = Object.entries(answers).filter(([name, answer]) => answer !== expected[name])
+  t.deepEqual(wrong, [], `seed ${seed}`)
+  t.deepEqual([...reached.symmetricDifference(new Set(listed))], [], `seed ${seed}`)
+  return Object.values(answers)
 }
 
 test('a client reaches exactly what the rules list, and reads only the errors that are meant for it', async (t) => {
   t.timeout(600_000)
-  for (let seed = 1; seed <= times(2, 200); seed++) await check(t, seed)
+  const seen = new Set()
+  for (let seed = 1; seed <= times(2, 200); seed++) for (const answer of await check(t, seed)) seen.add(answer)
+  t.deepEqual([...seen].sort(), ['denied', 'hidden', 'meant', 'value'])
 })
 
 test("a client reads nothing that a cache's loader or a router's key function throws", async (t) => {
