@@ -148,8 +148,8 @@ async function deploy(world, program, reached, logged) {
       const definitionOf = (id) => actor(protocol(id), handlers, { supervise: alwaysResume })
       system.register(Refuser, system.spawn(actor(Refuser, (ctx) => handlersOf(ctx, new Set(), null))))
       const withState = (ctx) => {
-        const state = ctx.state({ isOpen: false })
-        return { ...handlers(ctx), open: () => void (state.isOpen = true) }
+        const state = ctx.state({ opened: 0 })
+        return { ...handlers(ctx), open: () => ++state.opened }
       }
       const stored = { inMemory: true, shards: 2 }
       const types = new Map(TYPES.map((type) => [type, entities(system, entity(protocol(type), withState), stored)]))
