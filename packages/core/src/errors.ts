@@ -333,7 +333,8 @@ export function describe(value: unknown): string {
 
 /** Hides the credentials and the query of a URL. A password may contain any character, also one that makes the URL invalid. */
 export function withoutSecrets(text: string): string {
-  return text.replace(/(:\/\/|^[\w-]*:(?!\/\/)).*@/s, '$1***@').replace(/(:\/\/.*?\?).+/s, '$1***')
+  // A lookahead does not backtrack, so only the first scheme is tried. A search from each further one would take quadratic time.
+  return text.replace(/^(?=([\w-]*:(?!\/\/)|.*?:\/\/))\1.*@/s, '$1***@').replace(/^(?=(.*?:\/\/))(\1.*?\?).+/s, '$2***')
 }
 
 /**

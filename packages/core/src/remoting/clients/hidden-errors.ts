@@ -74,8 +74,8 @@ export class HiddenErrors {
   }
 }
 
-/** The address of a node, where the failure of an ask, an offer or a handler names an actor. */
-const ADDRESS = /(?<=" to | at |^|: )[a-z][a-z\d+.-]*:\/\/\S*?(?=\/(?:user|system|entities)\/\S*(?::| failed:) )/g
+/** The address of a node, where the failure of an ask, an offer or a handler names an actor. Its bound keeps the search linear. */
+const ADDRESS = /(?<=" to | at |^|: )[a-z][a-z\d+.-]*:\/\/\S{0,512}?(?=\/(?:user|system|entities)\/\S*(?::| failed:) )/g
 
 /** A handler may reply with the failure of its own ask, or quote it. */
 function withoutAddresses(error: Error): Error {
