@@ -51,7 +51,7 @@ export interface TableMembershipOptions extends MembershipOptions {
   readonly idleLinkMs?: number
 }
 
-/** The key of an internal option of a system: its seeds are stated, not guessed, so it may wait for those very nodes. */
+/** The key of an internal option, which `startServer` and `startNode` set: only a majority of the listed seeds creates a cluster. */
 export const HAS_STATED_SEEDS: unique symbol = Symbol.for('troupe.hasStatedSeeds')
 
 /** The options with all defaults. */
