@@ -154,8 +154,7 @@ export interface Context<P> {
    * The client that has sent the current message, as `admit` has named it. `forward` and `stash` keep it. Null for all other
    * messages, including those that a handler sends with `tell` or `ask`.
    *
-   * @throws {NoMessageError} after an await, if the actor has `interleave` or a running task: the reader may then belong to
-   *   another message
+   * @throws {NoMessageError} in a callback that belongs to no pending handler or task
    */
   readonly caller: Caller | null
 

@@ -1,4 +1,5 @@
 /** The messages that a proxy and its thread exchange over a port. Each one is cloned alone, so two requests share nothing. */
+import type { Caller } from '../actor/ask/caller.ts'
 import type { OfferFailureReason } from '../actor/ask/offer.ts'
 import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
 import { isDeclined, isReplied, markDeclined, markReplied } from '../actor/ask/replied.ts'
@@ -23,7 +24,15 @@ type Value = Parcel<RefAddress>
 export type ToThread =
   | readonly ['start', args: Value, askTimeoutMs: number, stopTimeoutMs: number]
   /** `dueMs` is on the link's clock, and null for a tell. */
-  | readonly ['request', id: number, name: string, payload: Value, dueMs: number | null, trace: string | undefined]
+  | readonly [
+      'request',
+      id: number,
+      name: string,
+      payload: Value,
+      dueMs: number | null,
+      trace: string | undefined,
+      caller: Caller | null,
+    ]
   /** Nobody waits for this request. The thread answers with `done` when its actor has handled all earlier messages. */
   | readonly ['cancel', id: number]
   /** The thread exits when its actor has stopped. */
@@ -59,6 +68,8 @@ export type Call = readonly [
   /** Null for a tell, and for an offer without a deadline. */
   timeoutMs: number | null,
   trace: string | undefined,
+  /** The caller of a forwarded message. */
+  caller: Caller | null,
 ]
 
 /** The end of an ask, in either direction. */

@@ -1,6 +1,7 @@
 /** Refs that a thread has got in its args or in a payload. Its proxy sends their messages. */
 import { onAbort } from '../actor/ask/abort-signals.ts'
 import { refuse, relayed } from '../actor/ask/ask-failure.ts'
+import { askingFor, type Caller, callerOf, tellBy } from '../actor/ask/caller.ts'
 import { OfferError, type OfferFailureReason, type OfferOptions, PendingOffer } from '../actor/ask/offer.ts'
 import { type Head, nameOf, type Origin, originOf } from '../actor/ask/origin.ts'
 import type { CellHost, LocalTarget } from '../actor/cell/cell-host.ts'
@@ -58,7 +59,7 @@ export class OutsideRefs {
   offer(ref: OutsideRef, name: string, payload: unknown, { timeoutMs, signal }: OfferOptions = {}): Promise<void> {
     const offer = new PendingOffer(ref, name, timeoutMs ?? this.#host.askTimeoutMs)
     try {
-      const id = this.#call('offer', ref.to, name, payload, timeoutMs ?? null)
+      const id = this.#call('offer', ref.to, name, payload, timeoutMs ?? null, null)
       const unlisten = signal && onAbort(signal, () => this.#abortOffer(id))
       this.#offers.set(id, (failure) => {
         unlisten?.()
@@ -86,10 +87,11 @@ export class OutsideRefs {
   #send(to: RefAddress, head: Head, payload: unknown): true {
     const origin = originOf(head)
     const timeoutMs = origin?.remainingMs() ?? null
-    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(head), payload, null)
+    const caller = callerOf(head)
+    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(head), payload, null, caller)
     else if (origin.begin()) {
       try {
-        this.#asks.set(this.#call('ask', to, origin.message, payload, timeoutMs), { origin, to })
+        this.#asks.set(this.#call('ask', to, origin.message, payload, timeoutMs, caller), { origin, to })
       } catch (error) {
         origin.undelivered('not-serializable', toError(error))
       }
@@ -98,10 +100,17 @@ export class OutsideRefs {
   }
 
   /** @returns the id of the call */
-  #call(kind: Call[0], to: RefAddress, name: string, payload: unknown, timeoutMs: number | null): number {
+  #call(
+    kind: Call[0],
+    to: RefAddress,
+    name: string,
+    payload: unknown,
+    timeoutMs: number | null,
+    caller: Caller | null,
+  ): number {
     const id = ++this.#lastId
     const trace = this.#host.tracing?.save()
-    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), timeoutMs, trace], movedWith(payload))
+    this.#post([kind, id, to, name, pack(payload, outsideAddressOf), timeoutMs, trace, caller], movedWith(payload))
     return id
   }
 }
@@ -151,11 +160,11 @@ export function makeCall(
   offers: Map<number, AbortController>,
   post: Post<Answer>,
 ): void {
-  const [kind, id, to, name, parcel, timeoutMs] = call
+  const [kind, id, to, name, parcel, timeoutMs, , caller] = call
   const ref = refTo(to) as Ref<Record<string, (payload: unknown) => unknown>>
   const payload = unpack(parcel, refTo)
   // Unlike `tell`, `deliver` reports a message that a full mailbox rejects.
-  if (kind === 'tell') return void (ref as ActorRef<unknown>).deliver(name, payload, null)
+  if (kind === 'tell') return void (ref as ActorRef<unknown>).deliver(name, payload, tellBy(caller, name))
   const options = timeoutMs === null ? {} : { timeoutMs: Math.max(1, timeoutMs) }
   if (kind === 'offer') {
     const abort = new AbortController()
@@ -170,7 +179,7 @@ export function makeCall(
     )
   }
   const asker = new ThreadAsker(id, name, post)
-  ref.ask(name, payload, options).then(
+  ref.ask(name, payload, askingFor(caller, options)).then(
     (value) => asker.settle(value),
     (error) => refuse(asker, relayed(error)),
   )

@@ -1,4 +1,5 @@
 import { AbortTasks } from '../actor/ask/abort-signals.ts'
+import type { Caller } from '../actor/ask/caller.ts'
 import { OwnMessage } from '../actor/ask/origin.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { kill } from '../actor/cell/lifecycle.ts'
@@ -51,8 +52,8 @@ export class Server implements Receiver<ToThread> {
     const { system, ref, outside } = this.#running!
     switch (message[0]) {
       case 'request': {
-        const [, id, name, payload, dueMs, trace] = message
-        const request = new Request(this, id, name, dueMs)
+        const [, id, name, payload, dueMs, trace, caller] = message
+        const request = new Request(this, id, name, dueMs, caller)
         this.#open.set(id, request)
         resumeTrace(system.tracing, trace, () => ref.deliver(name, unpack(payload, outside.refTo), request))
         return void ref.deliver(PROBE, undefined, new Probe(() => request.handled()))
@@ -161,6 +162,7 @@ export class Server implements Receiver<ToThread> {
 
 /** A tell or an ask of the proxy. Once it has ended, its id may belong to another request. */
 class Request extends PortOrigin {
+  readonly caller: Caller | null
   readonly #server: Server
   /** Null for a tell. */
   readonly #dueMs: number | null
@@ -170,8 +172,9 @@ class Request extends PortOrigin {
   #isTakenBack = false
   #onAborted: AbortTasks | null = null
 
-  constructor(server: Server, id: number, name: string, dueMs: number | null) {
+  constructor(server: Server, id: number, name: string, dueMs: number | null, caller: Caller | null) {
     super(id, name)
+    this.caller = caller
     this.#server = server
     this.#dueMs = dueMs
   }

@@ -185,7 +185,8 @@ export class Thread implements LinkListener {
     this.#progress.reset(id)
     try {
       const parcel = pack(payload, addressOf)
-      this.#post(['request', id, name, parcel, leftMs === null ? null : dueMs, task.trace], movedWith(payload))
+      const caller = origin?.caller ?? null
+      this.#post(['request', id, name, parcel, leftMs === null ? null : dueMs, task.trace, caller], movedWith(payload))
     } catch (error) {
       this.#freeIds.push(id)
       return void reject(this.#cell, task, 'not-serializable', toError(error))
