@@ -33,6 +33,8 @@ export interface RemotingHost extends CellHost {
   readonly clusterRefs: ClusterRefs
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
+  /** Stands for the address of a node towards callers. */
+  readonly aliasOf: (address: string) => string
   /** Null without a rate limit. */
   readonly rates: RateLimits | null
   /** Logs that a function of the user has failed, at a decreasing rate. */

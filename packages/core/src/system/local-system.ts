@@ -30,7 +30,7 @@ import type { Rules } from '../remoting/clients/exposure.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
 import { type ClientRate, type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
 import { RequestAdmission, type RequestSettings } from '../remoting/clients/requests.ts'
-import { clientUid, digestOfSecret } from '../remoting/handshake/proofs.ts'
+import { aliasesBy, clientUid, digestOfSecret } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher } from '../runtime/dispatcher.ts'
 import { TaskContext } from '../runtime/isolation.ts'
@@ -126,6 +126,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
+  readonly aliasOf: (address: string) => string
   /** The name of this node's cluster, and digests of its secrets. */
   readonly credentials: { readonly cluster: string; readonly secrets: readonly string[] }
   readonly rates: RateLimits | null
@@ -178,6 +179,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.clientKey = settings.role === 'client' ? id : null
     this.uid = this.clientKey === null ? id : clientUid(id)
     this.firstUid = this.uid
+    this.aliasOf = aliasesBy(settings.secrets[0])
     this.credentials = { cluster: settings.cluster, secrets: settings.secrets.map(digestOfSecret) }
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs

@@ -3,6 +3,7 @@ import { actor, alwaysResume, bounded, exposed, forClients, InvalidOptionError, 
 import { proofs } from '@troupe/core/client'
 import { consumer, producer } from '@troupe/core/cluster'
 import { observe, output } from '@troupe/core/rx'
+import { threaded } from '@troupe/core/threads'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { cbor, clientOf, Kind } from '../../testing/network/raw-peer.ts'
@@ -601,4 +602,55 @@ for (const [end, endSession] of Object.entries({
     link.batch([Kind.tell, ref.uid, 'secret', cbor(2)])
     await world.time.advance(10)
     t.deepEqual([seen, link.ended !== null], [['say eve'], true])
+  })
+
+test('a caller learns no name of a node, which may be that of its host', async (t) => {
+  const { world } = await setUp(t)
+  const quoting = actor(Desk, (ctx) => ({
+    who: async () =>
+      (await ctx.find(protocol('far'))).ask('missing').catch(({ message }) => ctx.replyError(new Error(message))),
+  }))
+  const front = await world.node('host-1', { admit: byToken, expose })
+  const back = await world.node('host-2')
+  await world.connect(back, front)
+  back.system.register(protocol('far'), back.system.spawn(desk([])))
+  front.system.register(Desk, front.system.spawn(quoting))
+  const ada = await world.page('page', { token: 'ada' })
+  await world.connect(ada, front)
+  const error = await world.during(ada.system.find(Desk).then((ref) => ref.ask('who').catch((error) => error)))
+  t.regex(error.message, /ask "missing" to far at \/user\//)
+  t.notRegex(JSON.stringify([error.message, ada.system.peers]), /host-/)
+
+  const other = await world.page('other', { token: 'ada', cluster: 'other' })
+  const refusal = await t.throwsAsync(world.connect(other, front))
+  t.regex(refusal.message, /: the server belongs to cluster/)
+})
+
+test('the alias of an address depends on the secret, so that a caller cannot try addresses', async (t) => {
+  const aliasWith = async (secret) => (await (await setUp(t, { secret })).visit('ada')).system.peers[0].address
+  t.is(await aliasWith(SECRET), await aliasWith(SECRET))
+  t.not(await aliasWith(SECRET), await aliasWith(`${SECRET}!`))
+})
+
+for (const way of ['ask', 'tell'])
+  test(`a thread knows the caller of its ${way}, and forwards it`, async (t) => {
+    const { world, server, ref, seen, visit } = await setUp(t)
+    const inThread = actor(Desk, (ctx, { target }) => ({
+      async say() {
+        await ctx.sleep(1)
+        return ctx.forward(target, 'who', ctx.caller?.id)
+      },
+    }))
+    const noted = []
+    const noting = actor(Desk, (ctx) => ({ who: (id) => void noted.push([id, ctx.caller?.id]) }))
+    const target = server.system.spawn(noting)
+    await world.during(server.system.stop(ref))
+    server.system.register(Desk, server.system.spawn(threaded(import.meta.url, inThread), { args: { target } }))
+    for (const id of ['ada', 'bob']) await world.during(Promise.resolve((await visit(id)).found[way]('say')))
+    await world.time.advance(1_000)
+    t.deepEqual(noted, [
+      ['ada', 'ada'],
+      ['bob', 'bob'],
+    ])
+    t.deepEqual(seen, [])
   })

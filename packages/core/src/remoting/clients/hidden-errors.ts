@@ -77,10 +77,13 @@ export class HiddenErrors {
 /** The address of a node, where the failure of an ask, an offer or a handler names an actor. Its bound keeps the search linear. */
 const ADDRESS = /(?<=" to | at |^|: )[a-z][a-z\d+.-]*:\/\/\S{0,512}?(?=\/(?:user|system|entities)\/\S*(?::| failed:) )/g
 
+/** The name of a node, in the same place. It is often that of its host. */
+const NODE_NAME = / on \S+(?= at \S*\/(?:user|system|entities)\/)/g
+
 /** A handler may reply with the failure of its own ask, or quote it. */
 function withoutAddresses(error: Error): Error {
   const { message, name, code } = textsOf(error)
-  const text = message.replace(ADDRESS, '')
+  const text = message.replace(NODE_NAME, '').replace(ADDRESS, '')
   if (text === message) return error
   const isWrapper = isInstance(error, ReplyError) || isInstance(error, ActorFailedError)
   const [causeName, causeCode] = isWrapper ? [error.causeName, error.causeCode] : [name, code]

@@ -5,7 +5,7 @@ import { type Admit, admitted, isRevoked, type Revoked } from '../clients/admiss
 import { callerHashOf, signInOf } from '../clients/sign-in.ts'
 import type { RemotingSettings } from '../context.ts'
 import type { Association } from '../peers/association.ts'
-import { aliasOf, returnedUid } from '../peers/peer.ts'
+import { type Peer, returnedUid } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { commonFeatures, commonVersion, versionRange } from '../wire/dialect.ts'
 import type { Connection, GreetingHandler } from './connection.ts'
@@ -232,8 +232,7 @@ export class Acceptor {
       features: commonFeatures(hello, features),
       messageBytes,
       frameBytes,
-      ...introductions.self,
-      ...(callerHash !== undefined && { address: aliasOf(introductions.self.address) }),
+      ...this.#selfFor(hello),
       ...(isClient ? {} : { rules: rules ?? '' }),
       ...(isClient && known === null && { isNew: true }),
       ...(uid !== hello.uid && { session: uid }),
@@ -248,6 +247,14 @@ export class Acceptor {
     connection.send(this.#sealed(by, welcome))
     const terms = linkTerms(hello, dialect, { epoch, dialler: uid })
     connection.open(runs.open(peer, connection, terms), isClient ? frameBytes : null)
+  }
+
+  /** This node as the sender of a hello may see it. A caller gets neither its address nor its name, which is often that of its host. */
+  #selfFor({ role }: Hello): Peer {
+    const { introductions, node } = this.#remoting
+    const { self } = introductions
+    const isCaller = role === 'client' && this.#settings.admit !== undefined
+    return isCaller ? { ...self, name: 'the server', address: node.aliasOf(self.address) } : self
   }
 
   /** The association with the sender of a hello. */
@@ -292,7 +299,7 @@ export class Acceptor {
   /** The reason to reject a hello. Null to accept it. */
   #refusalFor(hello: Hello, connection: Connection): Refusal | null {
     const { cluster, dialect } = this.#settings
-    const { uid, name, address } = this.#remoting.introductions.self
+    const { uid, name, address } = this.#selfFor(hello)
     if (commonVersion(hello, dialect.versions) === null) {
       const ours = versionRange(dialect.versions)
       return this.#refusal('protocol', `${name} speaks protocol ${ours}, ${hello.name} speaks ${versionRange(hello)}`)

@@ -159,3 +159,22 @@ export function equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {
 export function digestOfSecret(secret: Uint8Array): string {
   return proofOf(secret, 'troupe digest', []).toHex()
 }
+
+/** At most so many aliases are cached; then all are forgotten. */
+const MAX_ALIASES = 1_024
+
+/**
+ * Makes the aliases that stand for the addresses of nodes towards callers. A client compares them, to tell a restart from another
+ * server. An alias is not empty, because a browser would dial its page's own address then.
+ *
+ * @param secret keeps a caller from trying all private addresses
+ */
+export function aliasesBy(secret: Uint8Array = new Uint8Array(0)): (address: string) => string {
+  const aliases = new Map<string, string>()
+  const aliasOf = (address: string): string =>
+    `node://${proofOf(secret, `troupe alias ${address}`, []).toHex().slice(0, 8)}`
+  return (address) => {
+    if (aliases.size > MAX_ALIASES) aliases.clear()
+    return address && aliases.getOrInsertComputed(address, aliasOf)
+  }
+}

@@ -1,5 +1,3 @@
-import { hash32 } from '../../runtime/random.ts'
-
 /** Another node, as it introduced itself. */
 export interface Peer {
   /** Identity of the present run. A restarted node is another peer, and so is a client that returns after it was marked as down. */
@@ -87,12 +85,4 @@ export class Traffic {
   received = 0
   /** Payloads that are kept once for many clients, in bytes. */
   sharedBytes = 0
-}
-
-/**
- * Stands for a node's address towards callers. A client compares it, to tell a restart from another server. It is not empty, because
- * a browser would dial its page's own address then.
- */
-export function aliasOf(address: string): string {
-  return address && `node://${hash32(address).toString(16)}`
 }

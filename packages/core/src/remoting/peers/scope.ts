@@ -4,7 +4,7 @@ import { type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
 import type { RemotingContext } from '../context.ts'
 import type { To } from '../wire/envelopes.ts'
-import { aliasOf, firstUidOf, type Peer } from './peer.ts'
+import { firstUidOf, type Peer } from './peer.ts'
 
 /** The uid of no actor. Messages to a ref with it are dead letters. */
 export const NOBODY: number = -1
@@ -32,7 +32,8 @@ export class PeerScope implements RefEncoder {
   introduced(peer: Peer): void {
     this.#peer = peer
     this.#given = peer.role === 'client' ? (this.#given ?? new GivenRefs(peer.uid)) : null
-    if (this.#given !== null && this.#remoting.node.access.hasCallers) this.#given.note.aliasOf = aliasOf
+    const { access, aliasOf } = this.#remoting.node
+    if (this.#given !== null && access.hasCallers) this.#given.note.aliasOf = aliasOf
   }
 
   /** Whether the peer is a client, or not introduced yet. */
