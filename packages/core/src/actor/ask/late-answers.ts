@@ -90,6 +90,12 @@ export class LateAnswers<M extends EndedMessage> {
       for (const [result, call] of this.#open) {
         if (call.hasOneCandidate && call.turn >= message.turn) applyCall(this.#open, result, message)
       }
+      // A forgotten reply would pass for an acknowledgement. It is not applied, because a callback may have put another's value in it.
+      for (const call of this.#replies.values()) {
+        if (call.name !== 'reply' || !call.hasOneCandidate || call.turn < message.turn) continue
+        message.origin?.fail(this.#errorOf(call), 'handler')
+        message.origin = null
+      }
     }
     const { origin, turn } = message
     if (origin === null || this.#open.size === 0 || this.#latestTurn < turn) return

@@ -198,6 +198,20 @@ test('the only pending handler need not return its forward, if it has no result'
   t.is(await answer, 'hello')
 })
 
+test('a handler that defers its reply after an await, and returns nothing, does not acknowledge its request', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    async save() {
+      await null
+      const reply = ctx.reply()
+      void timePasses(runtime, 10).then(() => reply.reject(new Error('the disk is full')))
+    },
+  })
+  const end = endOf(system.spawn(actor('store', setup)).ask('save'))
+  await runtime.advance(100)
+  t.is(await end, 'failed: NO_MESSAGE')
+})
+
 test('a forward after an await keeps its order with the further messages of its handler (law 1)', async (t) => {
   const { runtime, system } = await world()
   const log = []
