@@ -32,6 +32,7 @@ export type SystemInternals = Pick<
   | 'startedMs'
   | 'shutdown'
   | 'stopPhases'
+  | 'stopTimeoutMs'
   | 'trace'
   | 'tracing'
 >

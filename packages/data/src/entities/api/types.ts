@@ -36,6 +36,8 @@ export class EntityTypes {
   readonly joined: Map<string, JoinedType> = new Map()
   /** The gateways and the fronts. */
   readonly relays: WeakMap<AnyRef, Relay> = new WeakMap()
+  /** The time until which a stopping node waits for the answers to its clients; null before it waits. */
+  answersDueMs: number | null = null
   readonly #holds: ReadonlySet<object>
 
   constructor(system: ActorSystem) {

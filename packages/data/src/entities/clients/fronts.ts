@@ -1,11 +1,15 @@
-import { actor, alwaysResume, type Context, relayed } from '@troupe/core'
-import { type ActorRef, askingFor, waitingFor } from '@troupe/core/internal'
+import { actor, alwaysResume, type Context, type Deferred, relayed } from '@troupe/core'
+import { type ActorRef, askingFor, internalsOf, waitingFor } from '@troupe/core/internal'
+import { pause } from '../../time/sleep.ts'
 import type { EntityTypes } from '../api/types.ts'
 import type { ClientRequest } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
 
 /** The number of refs that a node remembers having given to a client. */
 const MAX_FRONTS = 65_536
+/** The share of the stop timeout for which a node waits for the answers to its clients. */
+const DRAIN_SHARE = 0.9
+const POLL_MS = 10
 
 /** The actors that forward the messages of clients. A client gets a proxy actor, or front, in place of a ref to an entity. */
 export class Fronts {
@@ -13,6 +17,7 @@ export class Fronts {
   readonly #router: Router
   /** By key, the least recently used first. */
   readonly #fronts = new Map<string, ActorRef<never>>()
+  #openAsks = 0
 
   constructor(types: EntityTypes, router: Router) {
     this.#types = types
@@ -55,9 +60,35 @@ export class Fronts {
     if (timeoutMs === null) return this.#router.tell(entity, name, payload, caller)
     const reply = ctx.reply<unknown>()
     const waiting = waitingFor(reply, timeoutMs)
-    entity
-      .ask(name, payload, askingFor(caller, id === undefined ? waiting : { ...waiting, id }))
-      .then(reply.resolve, (error) => reply.reject(relayed(error)))
+    const answer = entity.ask(name, payload, askingFor(caller, id === undefined ? waiting : { ...waiting, id }))
+    return this.relay(answer, reply)
+  }
+
+  /** Settles the reply to a client with the answer of an entity. */
+  relay(answer: Promise<unknown>, reply: Deferred<unknown>): Deferred<unknown> {
+    this.#openAsks++
+    answer.then(
+      (value) => {
+        this.#openAsks--
+        reply.resolve(value)
+      },
+      (error) => {
+        this.#openAsks--
+        reply.reject(relayed(error))
+      },
+    )
     return reply
+  }
+
+  /** Resolves when all clients have their answers, or when that takes too long. The gateways stop in turn, and share that time. */
+  async drain(): Promise<void> {
+    const types = this.#types
+    const { system } = types
+    const { stopPhases, stopTimeoutMs } = internalsOf(system)
+    while (this.#openAsks > 0 && !stopPhases.isUrgent) {
+      types.answersDueMs ??= system.clock.now() + DRAIN_SHARE * stopTimeoutMs
+      if (system.clock.now() >= types.answersDueMs) return
+      if (!(await pause(system, POLL_MS))) return
+    }
   }
 }

@@ -1,4 +1,4 @@
-import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, relayed } from '@troupe/core'
+import { type Actor, actor, alwaysResume, type Context, InvalidOptionError } from '@troupe/core'
 import type { Origin } from '@troupe/core/hooks/internal'
 import { AccessError, ActorRef, internalsOf, markReplied, spawnedActor } from '@troupe/core/internal'
 import { exposedOf } from '../api/exposure.ts'
@@ -38,7 +38,7 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
       ctx.register(token)
       announceExposure(ctx, types, router.type)
       // Users' actors stop before this one, and their cleanups may send tells to entities.
-      ctx.onStop(() => router.tells.drain(types.system))
+      ctx.onStop(async () => void (await Promise.all([router.tells.drain(types.system), fronts.drain()])))
       const subscriptions = new ClientSubscriptions(types, feeds, exposed)
       ctx.onStop(() => subscriptions.end())
       const request = (packed: PackedClientRequest): unknown => {
@@ -47,9 +47,7 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
         if (wrong !== null) return ctx.replyError(wrong)
         if (exposed.facade === null) return fronts.pass(ctx, request)
         const answer = exposed.ask(request, ctx.caller, ctx.remainingMs ?? undefined)
-        const reply = ctx.reply<unknown>()
-        answer.then(reply.resolve, (error) => reply.reject(relayed(error)))
-        return reply
+        return fronts.relay(answer, ctx.reply<unknown>())
       }
       return {
         request,
