@@ -21,14 +21,15 @@ export const Locks = protocol<Locks>('locks')
 
 export const locks = replicated(Locks, (ctx) => {
   const state = ctx.state({ leases: new Map<string, Lease>(), lastToken: 0 })
-  // A lease needs no timer: each replica gets the same time with a write, and so makes the same decision.
+  // A lease needs no timer: each request compares its end with the group's time.
   const holderOf = (lock: string): Lease | null => {
     const lease = state.leases.get(lock)
     return lease !== undefined && ctx.clock.wall() < lease.untilMs ? lease : null
   }
   return {
     acquire({ lock, owner, ttlMs }) {
-      if (!Number.isFinite(ttlMs) || ttlMs <= 0) throw new RangeError('ttlMs must be a positive number')
+      if (!Number.isFinite(ttlMs) || ttlMs <= 0)
+        return ctx.replyError(new RangeError('ttlMs must be a positive number'))
       const held = holderOf(lock)
       if (held !== null && held.owner !== owner) return null
       const lease = { owner, token: held?.token ?? ++state.lastToken, untilMs: ctx.clock.wall() + ttlMs }

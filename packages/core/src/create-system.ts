@@ -102,6 +102,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     get certificateRefusals() {
       return remoting.dialer.certificateRefusals
     },
+    messageBytes: dialect.messageBytes,
     get lagMs() {
       return remoting.lagMs
     },

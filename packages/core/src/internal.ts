@@ -6,7 +6,7 @@ export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
 export { Attempt } from './actor/ask/attempt.ts'
 export { askingFor, tellBy } from './actor/ask/caller.ts'
-export { isReplied, markReplied } from './actor/ask/replied.ts'
+export { asDeclined, isReplied, markReplied } from './actor/ask/replied.ts'
 export { waitingFor } from './actor/cell/resources.ts'
 
 // Actors, handlers and refs

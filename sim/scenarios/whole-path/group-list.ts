@@ -6,7 +6,7 @@ import { type ReplicaGroupStatus, type ReplicaGroups, replicaGroups } from '@tro
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
 import { ListAnswers } from './list-answers.ts'
-import { joinList, type ListCode, type ListRef, releaseOf, replayerOf, type Seen } from './list-code.ts'
+import { joinList, type ListCode, type ListRef, releaseOf, replayerOf, type Seen, valuesAfter } from './list-code.ts'
 import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
 
 /** The latest process of a node. */
@@ -143,6 +143,7 @@ export class GroupList {
     const member = this.#groups.get(node)!
     const id = node === this.readOnlyNode ? null : wanted
     const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
+    if (id !== null && id % 4 === 0 && member.code.kind === 'actor') member.ref.ask('fail', id + 1).catch(() => {})
     const requests = ids.map((each) => this.#request(node, each))
     void this.#checkOrder(node, ids, requests)
     await requests[0]
@@ -186,10 +187,10 @@ export class GroupList {
   }
 
   /** A backup is judged like a query. */
-  async #backUp(groups: ReplicaGroups, { runtime }: SimulatedNode): Promise<void> {
+  async #backUp(groups: ReplicaGroups, { system }: SimulatedNode): Promise<void> {
     const floors = this.#answers.linearizable(0)
     const storage = memoryRaftStorage()
-    const { machine, end } = replayerOf(this.#terms, runtime.clock)
+    const { machine, end } = replayerOf(this.#terms, system)
     await restoreRaft(storage, groups.backup('list', { timeoutMs: 3_000 }), 'restored')
     await replayRaft(storage, machine)
     this.#answers.add(groups, end(), floors)
@@ -209,11 +210,13 @@ export class GroupList {
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
     // The ref of the last write sees that, whichever replica answers.
-    const { entries = [], first } = await [...this.#groups.values()].at(-1)!.ref.ask('query', 'all')
+    const { entries = [], first, values } = await [...this.#groups.values()].at(-1)!.ref.ask('query', 'all')
     const ids = entries.map(({ id }) => id)
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
     if (entries.some(({ wallMs }, i) => wallMs < (entries[i - 1]?.wallMs ?? 0)))
       this.#violate('group-time-goes-back', `the writes got the times ${entries.map(({ wallMs }) => wallMs)}`)
+    if (values !== undefined && values !== valuesAfter(entries))
+      this.#violate('group-state-differs', `a plain object has other values after the writes ${ids}`)
     const hasStartedAgain = this.#hasLostTwo && (this.#hasRecovered || this.#answers.sawOtherList(first))
     const isAsynchronous = this.#terms.groupStrategy === 'asynchronous'
     if (hasStartedAgain) {

@@ -40,6 +40,7 @@ const VIOLATIONS = [
   'group-write-changes',
   'group-replicas-differ',
   'group-time-goes-back',
+  'group-state-differs',
   'group-runs-older-code',
   'group-loses-replicated-write',
   'group-never-heals',

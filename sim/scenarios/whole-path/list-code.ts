@@ -2,8 +2,7 @@
  * The code of the replicated list, as a state machine and as an actor, in two releases. Each id gets an amount. The second release adds
  * a fee, and stores tenths, so a wrong replay, `migrate` or `downgrade` changes a sum that a caller has seen.
  */
-import assert from 'node:assert'
-import { type ActorSystem, type Clock, protocol, type Ref } from '@troupe/core'
+import { type ActorSystem, forClients, protocol, type Ref } from '@troupe/core'
 import {
   query,
   type ReplicaGroupOptions,
@@ -17,6 +16,7 @@ import {
 import type { AnyMachine } from '../../../packages/strategies/src/consensus/raft/sessions.ts'
 import { actorProgram } from '../../../packages/strategies/src/replica-group/programs/actor-machine.ts'
 import { machineProgram } from '../../../packages/strategies/src/replica-group/programs/state-machine.ts'
+import { describeState, initialState, write } from '../../../packages/strategies/src/testing/generated-writes.ts'
 import { MESSAGE_BYTES, type Terms } from './terms.ts'
 
 /** The state that a request has seen. The first id tells a list from one that has started empty later. */
@@ -29,6 +29,8 @@ export interface Seen {
   readonly version: number
   /** Only in the answer to `all`. */
   readonly entries?: readonly Entry[]
+  /** The same for the generated values of an actor. */
+  readonly values?: string
 }
 
 export interface Entry {
@@ -47,6 +49,8 @@ type Part = 'end' | 'all'
 
 interface List {
   write: (id: number) => Seen
+  /** Only an actor has it. It makes changes, and then throws. */
+  fail: (id: number) => void
   query: (part: Part) => Seen
 }
 
@@ -58,7 +62,7 @@ export interface ListCode {
   readonly versions: VersionOptions<State>
   /** The fee under a version of the group. */
   readonly feeAt: (version: number) => number
-  /** Called for each write that this process applies. */
+  /** Called for each write that this process runs: for an actor, only on the primary. */
   readonly onApply: (id: number, version: number) => void
 }
 
@@ -91,13 +95,13 @@ export function joinList(system: ActorSystem, code: ListCode): ListRef {
     return { ref, status: () => ref.ask('$status') }
   }
   const ref = replicaGroup(system, 'list', () => listMachine(code), { ...code.options, ...machineVersionsOf(code) })
-  return { ref, status: () => ref.ask('status') }
+  return { ref: ref as unknown as Ref<List>, status: () => ref.ask('status') }
 }
 
 /** Makes the machine on which a backup is replayed, with the latest code. `end` reads the last one that it has made. */
 export function replayerOf(
   terms: Terms,
-  clock: Clock,
+  { clock, log }: ActorSystem,
 ): { readonly machine: () => AnyMachine; readonly end: () => Seen } {
   const code: ListCode = {
     ...releaseOf(terms, '2'),
@@ -108,7 +112,7 @@ export function replayerOf(
   }
   const program =
     code.kind === 'actor'
-      ? actorProgram(listActor(code), 'list', clock, assert.fail)
+      ? actorProgram(listActor(code), 'list', clock, log)
       : machineProgram(() => listMachine(code), 'list', machineVersionsOf(code))
   let last: AnyMachine
   return {
@@ -122,12 +126,31 @@ export function replayerOf(
 
 function listActor(code: ListCode): Replicated<List> {
   return replicated(protocol<List>('list'), (ctx) => {
-    const state = ctx.state(emptyState(code), code.versions)
+    const state = ctx.state({ ...emptyState(code), values: initialState() }, code.versions as object)
     return {
-      write: (id) => append(code, state, { id, amount: ctx.random.below(100), wallMs: ctx.clock.wall() }, ctx.version),
-      query: query((part) => seenIn(state, part, ctx.version)),
+      write(id) {
+        const wallMs = ctx.clock.wall()
+        write(state.values, Math.abs(id), wallMs)
+        return append(code, state, { id, amount: ctx.random.below(100), wallMs }, ctx.version)
+      },
+      fail(id: number) {
+        write(state.values, id)
+        // Such an error is not logged.
+        throw forClients(new Error('failed on purpose'))
+      },
+      query: query((part) => ({
+        ...seenIn(state, part, ctx.version),
+        ...(part === 'all' && { values: describeState(state.values) }),
+      })),
     }
   })
+}
+
+/** The generated values of a plain object that has had these writes. */
+export function valuesAfter(entries: readonly Entry[]): string {
+  const values = initialState()
+  for (const { id, wallMs } of entries) write(values, Math.abs(id), wallMs)
+  return describeState(values)
 }
 
 function listMachine(code: ListCode): VersionedMachine<number, Seen, Part, Seen> {

@@ -21,6 +21,7 @@ export type SystemInternals = Pick<
   | 'isStopping'
   | 'lagMs'
   | 'linkTrouble'
+  | 'messageBytes'
   | 'missesSeeds'
   | 'overload'
   | 'registry'

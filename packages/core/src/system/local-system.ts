@@ -91,6 +91,7 @@ interface Remote {
   readonly lastFailure: string | null
   readonly certificateRefusals: readonly CertificateRefusal[]
   readonly lagMs: number
+  readonly messageBytes: number
   linkTrouble(uid?: string): string | null
   declareDown(uid: string): void
   lacksWaitReports(uid: string): boolean
@@ -315,6 +316,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The part of the longest round trip to another node that constant waits do not allow for, in ms. O(peers). */
   get lagMs(): number {
     return this.#remote?.lagMs ?? 0
+  }
+
+  /** The size of the largest message to another node. */
+  get messageBytes(): number {
+    return this.#remote?.messageBytes ?? Number.POSITIVE_INFINITY
   }
 
   /** Names a broken or slow link that explains a timeout; null if there is none. @param uid the only member that matters */

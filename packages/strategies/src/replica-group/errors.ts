@@ -13,3 +13,10 @@ export class GroupUnavailableError extends TroupeError {
   override readonly name = 'GroupUnavailableError'
   readonly code = 'GROUP_UNAVAILABLE'
 }
+
+/** The code of a replicated actor has used its state in a way that could not be saved. Its request has had no effect. */
+export class InvalidStateError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.InvalidStateError')
+  override readonly name = 'InvalidStateError'
+  readonly code = 'INVALID_STATE'
+}

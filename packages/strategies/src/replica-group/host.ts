@@ -21,7 +21,7 @@ import { filesOf } from './replica-storage.ts'
 import { type HostMessages, Roster } from './roster.ts'
 import { countReplica, siteOf } from './spread.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
-import { isOutdated, outdatedOf, VersionControl } from './updates/version-control.ts'
+import { isOutdated, mayLogChanges, outdatedOf, VersionControl } from './updates/version-control.ts'
 import { chooseView, idOf, mayAllVote, primaryOf, type Report } from './view.ts'
 
 /** The state of a host that requests and probes depend on. */
@@ -75,7 +75,7 @@ export class Host {
     this.#system = system
     this.#settings = settings
     this.#onRoute = onRoute
-    this.#replica = new LocalReplica(ctx, settings, () => internalsOf(system).runtime.ids.next())
+    this.#replica = new LocalReplica(ctx, settings, system)
     this.#comparison = new Comparison(ctx, system, settings, this.#replica)
     this.#versions = new VersionControl(ctx, settings)
     const parts = {
@@ -129,6 +129,7 @@ export class Host {
     const loaded = this.#reports.filter((one) => one.replica.phase !== 'loading')
     if (loaded.length >= this.#settings.majority) replica.isViewConfirmed = true
     replica.mayAllVote = mayAllVote(this.#reports)
+    replica.mayLogChanges = mayLogChanges(replica.view, this.#reports)
     const hasOtherStrategy = differingNode(this.#reports, this.#settings) !== undefined
     this.#isRefused = hasOtherStrategy || isOutdated(replica.view, this.#settings.program.version)
     this.#bootstrap()
@@ -160,7 +161,17 @@ export class Host {
     const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
     const site = siteOf(this.#system, this.#settings)
     const identity = { id, node, address, isDurable: disk !== null, ...site, ...this.#agent.report }
-    return { ...identity, view, terms, replica, hasWrites, isEligible, stop, codeVersion: program.version }
+    return {
+      ...identity,
+      view,
+      terms,
+      replica,
+      hasWrites,
+      isEligible,
+      stop,
+      codeVersion: program.version,
+      readsChanges: true,
+    }
   }
 
   /** Whether every node that may know of the group has reported. */
@@ -205,7 +216,9 @@ export class Host {
     const versioned = this.#versions.tick(view!, this.#reports, leading)
     // A node may not have seen yet that it is outdated.
     const reports = this.#reports.map((one) =>
-      isOutdated(versioned, one.codeVersion) ? { ...one, isEligible: false } : one,
+      isOutdated(versioned, one.codeVersion) || (versioned.logsChanges && !one.readsChanges)
+        ? { ...one, isEligible: false }
+        : one,
     )
     this.#replica.view = this.#controller!.tick(versioned, reports)
   }
@@ -230,13 +243,13 @@ export class Host {
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }
 
-  /** A rolling update that adds the group reaches the second node only when the first one is ready. */
+  /** A rolling update that adds the group, or brings it back, reaches the second node only when the first one is ready. */
   #awaitsUpdate(reports: readonly Report[]): boolean {
     const { majority } = this.#settings
     const nowMs = this.#ctx.clock.now()
     const nodes = 1 + this.#system.peers.filter(({ role }) => role !== 'client').length
     const eligible = reports.filter(({ isEligible }) => isEligible).length
-    const isHeldUp = this.#replica.view === null && eligible < majority && eligible + nodes - reports.length >= majority
+    const isHeldUp = eligible < majority && eligible + nodes - reports.length >= majority
     this.#heldUpMs = isHeldUp ? (this.#heldUpMs ?? nowMs) : null
     return nowMs - (this.#heldUpMs ?? nowMs) >= INTRODUCTION_MS
   }

@@ -1,5 +1,5 @@
-import { type Context, DiskFailedError } from '@troupe/core'
-import { assert, logRetry, toError } from '@troupe/core/internal'
+import { type ActorSystem, type Context, DiskFailedError } from '@troupe/core'
+import { assert, internalsOf, logRetry, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
@@ -79,8 +79,11 @@ export class LocalReplica {
   isViewConfirmed = false
   /** False once a voter is known to be absent or to have failed. */
   mayAllVote = true
+  /** See `mayLogChanges`. */
+  mayLogChanges = false
   readonly #ctx: Context<HostMessages>
   readonly #settings: Settings
+  readonly #messageBytes: number
   readonly #newId: () => string
   readonly #files: ReplicaStorage
   #phase: Phase = { name: 'loading', held: null, started: null }
@@ -90,12 +93,15 @@ export class LocalReplica {
   #isBusy = false
   #diskError: Error | null = null
 
-  constructor(ctx: Context<HostMessages>, settings: Settings, newId: () => string) {
+  constructor(ctx: Context<HostMessages>, settings: Settings, system: ActorSystem) {
+    const { runtime, messageBytes } = internalsOf(system)
+    const newId = (): string => runtime.ids.next()
     this.id = newId()
+    this.#messageBytes = messageBytes
     this.#ctx = ctx
     this.#settings = settings
     this.#newId = newId
-    this.#files = new ReplicaStorage(settings.disk, settings.name)
+    this.#files = new ReplicaStorage(system, settings.disk, settings.name)
     ctx.onStop(() => this.#files.close())
   }
 
@@ -379,8 +385,10 @@ export class LocalReplica {
       // A log from the time when it was the only voter would replace the logs of all later replicas.
       mayLeadAlone: (last) => this.isViewConfirmed && isAtLeast(last, this.view!),
       mayBeOldCopy: () => held.isUnverified === true && this.mayAllVote,
+      messageBytes: this.#messageBytes,
       hasLocalReader: this.#settings.reads === 'any',
       prepare: program.prepare,
+      mayActivate: () => this.mayLogChanges,
       loaded: (member) => {
         started.member = member
         held.digests = new Digests(member.machine, program, this.#ctx.clock)

@@ -205,6 +205,27 @@ test('a rolling update that waits for readiness can add a group', async (t) => {
   t.deepEqual(await site.current('a'), [...'abc'])
 })
 
+test('a rolling update that waits for readiness can bring a group back after a rollback', async (t) => {
+  const withoutGroup = new Set()
+  const site = await started('abc', { withoutGroup, hasDisk: true })
+  await site.write('a', 'x')
+  for (const name of 'abc') {
+    withoutGroup.add(name)
+    site.world.crash(name)
+    await site.boot(name)
+  }
+
+  for (const name of 'abc') {
+    withoutGroup.delete(name)
+    await site.world.during(site.world.stop(name))
+    await site.boot(name)
+    await site.world.advance(6_000)
+    t.true(await site.isReady(name), name)
+  }
+
+  t.is(await site.write('a', 'y'), 2)
+})
+
 test('a node without a replica writes and queries, and is never given one', async (t) => {
   const site = await started('abd', {
     optionsOf: (name) => (name === 'd' ? { holdsCopies: false, strategy: undefined } : {}),

@@ -90,7 +90,7 @@ type AnyOptions = ReplicaGroupOptions & VersionOptions<unknown>
 function programOf(system: ActorSystem, name: string, code: Code, options: AnyOptions): Program {
   if (!isReplicated(code)) return machineProgram(code, name, options)
   const misplaced = Object.entries(options).find(([option, value]) => option in VERSION_CHECKS && value !== undefined)
-  if (misplaced === undefined) return actorProgram(code, name, system.clock, (text) => system.log.warn(text))
+  if (misplaced === undefined) return actorProgram(code, name, system.clock, system.log)
   throw new InvalidOptionError(
     'replicaGroup',
     misplaced[0],

@@ -1,10 +1,11 @@
-import type { Disk } from '@troupe/core'
+import type { ActorSystem, Disk } from '@troupe/core'
 import { NewerFormatError } from '@troupe/core/internal'
 import { diskRaftStorage } from '../consensus/raft/storage/disk.ts'
 import { memoryRaftStorage } from '../consensus/raft/storage/memory.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'
 import { diskEntries } from '../replication/disk-entries.ts'
 import type { EntryStorage } from '../replication/kept-entries.ts'
+import { groupDisk } from './group-disk.ts'
 import type { View } from './view.ts'
 
 /** A spare stores the view too. Otherwise spares that restart first would start an empty group. */
@@ -20,8 +21,8 @@ export interface GroupRecord {
   readonly former?: string
 }
 
-/** Format 2 is that of a state with a version above 1. */
-const FORMAT = 2
+/** Format 2 is that of a state with a version above 1, and 3 that of a log with changes. */
+const FORMAT = 3
 const KEY = 'group'
 /** Begins the id of a replica that a restore creates. Its files are written before the record names it. */
 export const STAGED = 'staged-'
@@ -37,10 +38,10 @@ export class ReplicaStorage {
   readonly #name: string
   readonly #record: EntryStorage<GroupRecord & { readonly format: number }> | null
 
-  constructor(disk: Disk | null, group: string) {
-    this.#disk = disk
+  constructor(system: ActorSystem, disk: Disk | null, group: string) {
     this.#name = `replicas-${group}`
-    this.#record = disk && diskEntries(disk, this.#name)
+    this.#disk = disk && groupDisk(system, disk, this.#name)
+    this.#record = this.#disk && diskEntries(this.#disk, this.#name)
   }
 
   async load(): Promise<GroupRecord | null> {
@@ -64,7 +65,9 @@ export class ReplicaStorage {
   }
 
   async save(record: GroupRecord): Promise<void> {
-    await this.#record?.save(KEY, { ...record, format: record.view.state === undefined ? 1 : FORMAT })
+    const { state, logsChanges } = record.view
+    const lowest = state === undefined ? 1 : 2
+    await this.#record?.save(KEY, { ...record, format: logsChanges === true ? FORMAT : lowest })
   }
 
   open(id: string): RaftStorage {

@@ -77,6 +77,8 @@ export interface View extends ViewId {
   readonly ancestors: readonly Ancestor[]
   /** The version of the user's state, and whether the primary can lower it. Absent while that is 1. */
   readonly state?: { readonly version: number; readonly canDowngrade: boolean }
+  /** Set once the log of a replicated actor holds changes instead of calls. */
+  readonly logsChanges?: true
   /** Absent until an operator drains a node. */
   readonly drained?: readonly Drain[]
 }
@@ -103,6 +105,8 @@ export interface Report extends ReplicaId {
   readonly load: number
   /** The version of the user's code. */
   readonly codeVersion: number
+  /** Absent on 0.5.0. */
+  readonly readsChanges?: true
   readonly givenUp?: GivenUp
 }
 

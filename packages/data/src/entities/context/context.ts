@@ -6,8 +6,8 @@ import {
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
-import { asDeclined, NoMessageError } from '@troupe/core/hooks/internal'
-import { checkOptions, Forwarded, is, spawnedActor } from '@troupe/core/internal'
+import { NoMessageError } from '@troupe/core/hooks/internal'
+import { asDeclined, checkOptions, Forwarded, is, spawnedActor } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'

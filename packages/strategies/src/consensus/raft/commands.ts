@@ -5,12 +5,13 @@ import { type ConfigurationChange, changedBy, isLeaving, voteResult } from './co
 import type { Proposal } from './core/leadership.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { EntryId } from './core/raft-log.ts'
-import { LeaderLostError, RaftRefusedError } from './errors.ts'
+import { LeaderLostError, RaftRefusedError, SessionExpiredError } from './errors.ts'
 import type { AwaitedChange, Inner, SessionRead, SessionWrite } from './group.ts'
 import type { Member, MemberParts } from './member.ts'
 import type { Peers } from './peers.ts'
 import { OPENING, Proposals } from './proposals.ts'
 import type { MemberHost } from './raft.ts'
+import { ACTIVATION, type Runner } from './runner.ts'
 import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
 import type { VersionChange } from './state-version.ts'
 import type { Part } from './uploads.ts'
@@ -19,11 +20,19 @@ import { isChange, isPartWrite, isSessionRead, isSessionWrite, isVersionChange }
 /**
  * The reasons for which a leader stashes requests. Several may apply together.
  *
- * - `earlier-write`: a request has overtaken a write of its session.
+ * - `earlier-write`: a request has overtaken a write of its session, or the runner must see an entry first.
  * - `memory`: the state machine must first write its files.
  * - `replicas`: too few are active to acknowledge a write.
  */
 type Awaited = 'earlier-write' | 'memory' | 'replicas'
+
+interface Running {
+  readonly term: number
+  /** The last entry that may change the state, and that the runner has not made. */
+  after: number
+  /** By session, the highest `answered` of the writes that were proposed since the log was last applied whole. */
+  readonly answered: Map<number, number>
+}
 
 /** The leader drops an upload that has made no progress for this long, in ms. A client that still runs starts it again. */
 const IDLE_UPLOAD_MS = 15_000
@@ -59,6 +68,8 @@ export class Commands {
   readonly #awaited = new Set<Awaited>()
   /** Whether a `$sweep` is scheduled. */
   #willSweep = false
+  /** For a machine with a runner, in the term in which this member leads. */
+  #running: Running = { term: 0, after: 0, answered: new Map() }
 
   constructor(ctx: Context<Inner>, member: Member, peers: Peers, parts: MemberParts, codec: DataCodec) {
     this.#ctx = ctx
@@ -87,6 +98,11 @@ export class Commands {
 
   /** @param request identifies the command across the retries of its client */
   write(command: Command, request: string | null = null): Deferred<unknown> | Forwarded {
+    return this.#wait(request) ?? this.#propose(command, request)
+  }
+
+  /** @returns null if the current message may propose its command now */
+  #wait(request: string | null): Deferred<unknown> | Forwarded | null {
     if (this.#core.role !== 'leader') return this.#member.forwardToLeader()
     const waiting = request === null ? undefined : this.proposals.repliesOf(request, this.#core.term)
     if (waiting !== undefined) {
@@ -94,7 +110,15 @@ export class Commands {
       return waiting.at(-1)!
     }
     if (!this.#acknowledgements.isPossible) this.#awaited.add('replicas')
-    if (this.#awaited.has('replicas') || this.#throttlesWrites()) return stashOrRefuse(this.#ctx, this.#core.id)
+    return this.#awaited.has('replicas') || this.#throttlesWrites() ? stashOrRefuse(this.#ctx, this.#core.id) : null
+  }
+
+  /** @param onAccepted gets the index of the entry */
+  #propose(
+    command: Command,
+    request: string | null,
+    onAccepted?: (index: number) => void,
+  ): Deferred<unknown> | Forwarded {
     let data: Uint8Array
     try {
       data = this.#codec.encode(command, this.#maxOperationBytes)
@@ -103,7 +127,9 @@ export class Commands {
         ? this.#member.refuse('too-large')
         : this.#ctx.replyError(relayed(error))
     }
-    return this.#proposal(this.#core.propose(data.slice()), request)
+    const proposal = this.#core.propose(data.slice())
+    if ('accepted' in proposal) onAccepted?.(proposal.accepted.index)
+    return this.#proposal(proposal, request)
   }
 
   /** Backpressure: writes wait while they arrive faster than the state machine can write its files. */
@@ -131,6 +157,15 @@ export class Commands {
     if (!isSessionWrite(request)) return this.#member.refuse('malformed')
     const { session, sequence, answered, after = 0 } = request
     if (this.#isEarly(session, after)) return this.#stashEarly()
+    const { runner } = this.#machine
+    if (
+      runner !== undefined &&
+      this.#core.role === 'leader' &&
+      this.#machine.outcomeOf(session, sequence) === undefined
+    ) {
+      if (!this.#isRunnerReady(runner)) return this.#stashEarly()
+      if (runner.isActive) return this.#wait(`${session} ${sequence}`) ?? this.#run(runner, request)
+    }
     let { operation } = request
     try {
       if (this.#host !== null && this.#core.role === 'leader') operation = this.#host.prepare(operation)
@@ -138,6 +173,46 @@ export class Commands {
       if (this.#machine.outcomeOf(session, sequence) === undefined) return this.#ctx.replyError(relayed(error))
     }
     return this.#writeUnlessApplied(request, [ONCE, session, sequence, answered, operation])
+  }
+
+  /** Whether the runner knows all entries in the log. Activates it as soon as all members allow that. */
+  #isRunnerReady(runner: Runner): boolean {
+    const { term, log, leadership } = this.#core
+    if (this.#running.term !== term) this.#running = { term, after: leadership!.inherited.index, answered: new Map() }
+    if (log.applied === log.lastIndex && this.#running.answered.size > 0) this.#running.answered.clear()
+    if (log.applied < this.#running.after) return false
+    if (runner.isActive || this.#host?.mayActivate() !== true) return true
+    if (log.applied < log.lastIndex) return false
+    const effect = runner.activation(this.#maxOperationBytes)
+    const activation: VersionChange = { from: this.#machine.version, to: ACTIVATION, effect }
+    const proposal = this.#core.propose(this.#codec.encode(activation).slice())
+    if ('accepted' in proposal) {
+      this.#running.after = proposal.accepted.index
+      this.#member.wake()
+    }
+    return false
+  }
+
+  #run(
+    runner: Runner,
+    { session, sequence, answered, operation }: SessionWrite<unknown>,
+  ): Deferred<unknown> | Forwarded {
+    const { term, log } = this.#core
+    const running = this.#running
+    // The client has given this write up, and may have sent later ones.
+    const givenUp = running.answered.get(session) ?? 0
+    if (sequence <= givenUp || this.#machine.hasSettled(session, sequence, log.applied))
+      return this.#ctx.replyError(new SessionExpiredError(session))
+    let effect: unknown
+    try {
+      effect = runner.run(operation, term, log.lastIndex + 1)
+    } catch (error) {
+      return this.#ctx.replyError(relayed(error))
+    }
+    return this.#propose([ONCE, session, sequence, answered, effect], `${session} ${sequence}`, () => {
+      runner.proposed(effect)
+      running.answered.set(session, Math.max(givenUp, answered))
+    })
   }
 
   readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
@@ -162,7 +237,29 @@ export class Commands {
 
   changeVersion(change: VersionChange): Deferred<unknown> | Forwarded {
     if (!isVersionChange(change) || this.#host === null) return this.#member.refuse('malformed')
-    return this.write({ from: change.from, to: change.to })
+    const { from, to } = change
+    const { runner, version } = this.#machine
+    if (runner === undefined || this.#core.role !== 'leader') return this.write({ from, to })
+    if (!this.#isRunnerReady(runner)) return this.#stashEarly()
+    const waiting = this.#wait(null)
+    if (waiting !== null) return waiting
+    const effect = runner.isActive && from === version ? this.#conversionOf(runner, change) : undefined
+    return this.#propose(effect === undefined ? { from, to } : { from, to, effect }, null, (index) => {
+      if (effect !== undefined) runner.proposed(effect)
+      this.#running.after = index
+    })
+  }
+
+  /** @returns undefined if each member has to convert its own state, because the result does not fit into an entry */
+  #conversionOf(runner: Runner, change: VersionChange): unknown {
+    try {
+      const effect = runner.runConversion(change, this.#core.term)
+      this.#codec.decode(this.#codec.encode({ ...change, effect }, this.#maxOperationBytes))
+      return effect
+    } catch {
+      // A conversion that throws does so on the members too, which report it.
+      return undefined
+    }
   }
 
   writePart(request: SessionWrite<Part>): Deferred<unknown> | Forwarded {

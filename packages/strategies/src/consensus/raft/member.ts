@@ -487,6 +487,7 @@ export class Member {
   /** Applies entries until the turn is over, so that a slow state machine delays no heartbeat. */
   #apply(committed: readonly Entry[], untilMs: number): void {
     const { version } = this.#machine
+    const wasActive = this.#machine.runner?.isActive
     let count = 0
     for (const entry of committed) {
       if (count > 0 && this.#clock.now() >= untilMs) break
@@ -503,8 +504,9 @@ export class Member {
     this.#core.applied(entries)
     if (entries !== committed) this.#core.log.returnUnapplied()
     this.#snapshots.applied(entries)
-    // Only this version of the code can replay the change.
-    if (this.#machine.version !== version) this.#snapshots.takeNext()
+    // Only this version of the code can replay the change, or the operations before an activation.
+    const isActivated = this.#machine.runner?.isActive !== wasActive && this.#machine.isUsed
+    if (this.#machine.version !== version || isActivated) this.#snapshots.takeNext()
   }
 
   #outcomeOf(entry: Entry): Outcome {

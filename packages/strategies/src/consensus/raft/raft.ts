@@ -180,10 +180,14 @@ export function raft(
 /** A part of this package that runs a member on its own node. */
 export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy'>> {
   readonly rule: AcknowledgementRule
+  /** The size of the largest message. An effect has not passed one, unlike the operation of a client. */
+  readonly messageBytes: number
   /** Whether the host answers queries from the member's state. */
   readonly hasLocalReader: boolean
   /** Completes an operation before the leader puts it into the log. If it throws, the operation is rejected. */
   prepare(operation: unknown): unknown
+  /** Whether all members can apply effects, so that the machine's runner may be activated. */
+  mayActivate(): boolean
   /** Called after each entry. @param outcome null unless the machine has applied it @param stateBytes the size of the last snapshot */
   applied(entry: EntryId, outcome: Outcome | null, stateBytes: number): void
   /** Called at each start of the member. */
@@ -224,8 +228,10 @@ export function raftMember(
   const { arbiter = null, ...settings } = { ...DEFAULTS, ...defined(options) }
   if (settings.heartbeatMs >= settings.electionMs[0])
     throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
+  if (host !== null) settings.maxOperationBytes = Math.min(settings.maxOperationBytes, host.messageBytes / 4)
   const storage = options.storage ?? memoryRaftStorage()
   const ofHost = host && {
+    maxAppendBytes: Math.min(LIMITS.maxAppendBytes, host.messageBytes / 4),
     commitsAlone: host.rule.commitsAlone,
     mayLeadAlone: host.mayLeadAlone,
     mayBeOldCopy: host.mayBeOldCopy,

@@ -1,8 +1,10 @@
 import { DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
 import { DataCodec } from '@troupe/core/internal'
 import { SessionExpiredError } from './errors.ts'
+import { errorOf, type Failure, failureOf } from './failure.ts'
 import type { MachineFiles } from './machine-files.ts'
 import type { RaftMachine } from './raft.ts'
+import { ACTIVATION, RUNNER, type Runner } from './runner.ts'
 import { adoptVersion, changeVersion, type StateVersions, VERSIONS, type VersionChange } from './state-version.ts'
 import { type Part, type PartResult, type SavedUpload, Uploads } from './uploads.ts'
 
@@ -30,8 +32,7 @@ export type UploadCommand =
 /** The result of an operation, or its error. */
 export type Outcome = { readonly result: unknown } | { readonly error: unknown }
 
-/** Snapshots contain only the message of an error. */
-type Kept = { readonly result: unknown } | { readonly message: string }
+type Kept = { readonly result: unknown } | Failure
 
 interface Session {
   answered: number
@@ -55,6 +56,7 @@ export interface Saved {
 
 export interface AnyMachine extends RaftMachine<unknown, unknown, unknown, unknown> {
   readonly [VERSIONS]?: StateVersions
+  readonly [RUNNER]?: Runner
 }
 
 /** Maximum number of sessions. Then the one that was idle for longest is dropped. */
@@ -120,6 +122,10 @@ export class SessionMachine {
     return this.#machine
   }
 
+  get runner(): Runner | undefined {
+    return this.#machine[RUNNER]
+  }
+
   get version(): number {
     return this.#machine[VERSIONS]?.current ?? 1
   }
@@ -149,13 +155,16 @@ export class SessionMachine {
     this.#checksum = null
     if ('part' in command) return this.#upload(command)
     if ('to' in command) {
-      changeVersion(this.#machine[VERSIONS], command)
+      if (command.to === ACTIVATION) this.runner?.activate(command.effect)
+      else changeVersion(this.#machine[VERSIONS], command, (effect) => this.#machine.apply(effect))
       return { result: null }
     }
     if (command[0] === PLAIN) return this.#do(() => this.#operate(command[1]))
     if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command
-    return this.#once(id, sequence, answered, () => this.#operate(operation))
+    const operate = (): unknown => this.#operate(operation)
+    const isOrphan = this.runner?.isActive === true && this.hasSettled(id, sequence, index)
+    return isOrphan ? this.#do(operate) : this.#once(id, sequence, answered, operate)
   }
 
   #operate(operation: unknown): unknown {
@@ -187,12 +196,7 @@ export class SessionMachine {
     const before = this.outcomeOf(id, sequence)
     if (before !== undefined) return before
     const outcome = this.#do(apply)
-    session.outcomes.set(
-      sequence,
-      'result' in outcome
-        ? outcome
-        : { message: outcome.error instanceof Error ? outcome.error.message : String(outcome.error) },
-    )
+    session.outcomes.set(sequence, 'result' in outcome ? outcome : failureOf(outcome.error))
     forgetUpTo(session, answered)
     return outcome
   }
@@ -200,7 +204,7 @@ export class SessionMachine {
   /** The outcome of an operation that was applied, until its client has confirmed it. */
   outcomeOf(session: number, sequence: number): Outcome | undefined {
     const kept = this.#sessions.get(session)?.outcomes.get(sequence)
-    return kept === undefined || 'result' in kept ? kept : { error: new Error(kept.message) }
+    return kept === undefined || 'result' in kept ? kept : { error: errorOf(kept) }
   }
 
   /** Whether an operation was applied, or never will be. @param applied the last applied entry */

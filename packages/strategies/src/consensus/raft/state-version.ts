@@ -11,14 +11,16 @@ export interface StateVersions {
   current: number
   /** Whether `change` runs code of the user, which may throw. */
   mayFail(to: number): boolean
-  /** Converts the state to another version, and sets `current`. The machine is unusable if it throws. */
-  change(to: number): void
+  /** Converts the state to another version, and sets `current`. The machine is unusable if it throws. @param isConverted whether only `current` is left to set */
+  change(to: number, isConverted?: boolean): void
 }
 
 /** A log entry that changes the version. It is no array, unlike the other commands. */
 export interface VersionChange {
   readonly from: number
   readonly to: number
+  /** The conversion or the activation, if the machine's runner has made it. */
+  readonly effect?: unknown
 }
 
 /** The code of a member cannot read its snapshot, or cannot apply a change of the version. The member stops. */
@@ -49,14 +51,20 @@ export function adoptVersion(versions: StateVersions | undefined, saved: number)
  * Only the higher of the two versions has the conversion. Any other code could give another state. A member whose conversion fails
  * must not continue with the old version, because a member with fixed code would apply the later writes under the new one.
  *
+ * @param apply applies an effect
  * @throws {StateVersionError | ConversionError}
  */
-export function changeVersion(versions: StateVersions | undefined, change: VersionChange): void {
-  const { from, to } = change
+export function changeVersion(
+  versions: StateVersions | undefined,
+  change: VersionChange,
+  apply: (effect: unknown) => void,
+): void {
+  const { from, to, effect } = change
   if ((versions?.current ?? 1) !== from) return
   if (versions?.code !== Math.max(from, to)) throw new StateVersionError(Math.max(from, to), versions?.code ?? 1)
   try {
-    versions.change(to)
+    if (effect !== undefined) apply(effect)
+    versions.change(to, effect !== undefined)
   } catch (error) {
     throw new ConversionError(change, error)
   }

@@ -1,45 +1,50 @@
 // [slow]
-import { protocol } from '@troupe/core'
 import { DataCodec } from '@troupe/core/internal'
 import { drill } from '@troupe/testkit'
 import test from 'ava'
-import { Asynchronous, query, replicaGroup, replicated } from '../../replication/index.ts'
+import { Asynchronous, replicaGroup } from '../../replication/index.ts'
 import { GroupSite } from '../../testing/group-site.ts'
 import { ValueHash } from './value-hash.ts'
 
-/** The handlers `order` and `note` depend on their node, as they would with a random id. */
-const shopOn = ({ name }) =>
-  replicated(protocol('shop'), (ctx) => {
-    const state = ctx.state({ count: 0, notes: [], text: '' })
-    return {
-      count: () => ({ count: ++state.count, code: ctx.random.next(), at: new Date(ctx.clock.wall()) }),
+/** The operations `order` and `note` depend on their node, as they would with a random id. */
+const shopOn =
+  ({ name }) =>
+  () => {
+    const state = { count: 0, notes: [], text: '' }
+    const operations = {
+      count: () => ({ count: ++state.count, at: new Date(state.count) }),
       fill: (length) => Object.assign(state, { text: 'x'.repeat(length) }).text.length,
       order: () => `id-${name}`,
       note: () => void state.notes.push(name),
       check: (nodes) => nodes.includes(name) && JSON.parse('{'),
-      total: query(() => state.count),
     }
-  })
+    return {
+      apply: ([operation, payload]) => operations[operation](payload),
+      snapshot: () => state,
+      restore: (saved) => Object.assign(state, saved),
+    }
+  }
 
-const shopSite = (options) => new GroupSite('abc', (node) => replicaGroup(node.system, shopOn(node), options)).start()
+const shopSite = (options) =>
+  new GroupSite('abc', (node) => replicaGroup(node.system, 'shop', shopOn(node), options)).start()
 const differences = ({ logs }) => logs.filter((line) => /has (a )?different/.test(line))
 
 async function burst(site, count, middle = () => {}) {
   for (let i = 0; i < count; i++) {
-    site.refs.a.tell('count')
+    site.refs.a.tell('write', ['count'])
     if (i === count >> 1) middle()
     if (i % 100 === 0) await site.world.advance(5)
   }
 }
 
 for (const [message, line] of [
-  ['order', /different results for the message "order"/],
-  ['note', /a different field "notes" after the message "note"/],
+  ['order', /different results for the operation \["order"/],
+  ['note', /a different snapshot after the operation \["note"/],
 ])
-  test(`the primary names each differing backup once, and the message "${message}" (R13)`, async (t) => {
+  test(`the primary names each differing backup once, and the operation "${message}" (R13)`, async (t) => {
     const site = await shopSite()
     for (const sent of ['count', message, 'count', message]) {
-      await site.ask('a', sent)
+      await site.ask('a', 'write', [sent])
       await site.world.advance(300)
     }
 
@@ -64,39 +69,39 @@ test('a snapshot that cannot be read does not stop the group (R13)', async (t) =
 
 test('one differing result among thousands is reported, also with a large state (R13)', async (t) => {
   const site = await shopSite()
-  await site.ask('a', 'fill', 2_000_000)
-  await burst(site, 4_000, () => site.refs.a.tell('order'))
+  await site.ask('a', 'write', ['fill', 2_000_000])
+  await burst(site, 4_000, () => site.refs.a.tell('write', ['order']))
   await site.world.advance(1_000)
 
-  t.regex(differences(site).join(), /different results for the message "order"/)
+  t.regex(differences(site).join(), /different results for the operation \["order"/)
 })
 
 test('a state that begins to differ under load is reported (R13)', async (t) => {
   const site = await shopSite()
-  await site.ask('a', 'fill', 100_000)
-  await burst(site, 3_000, () => site.refs.a.tell('note'))
+  await site.ask('a', 'write', ['fill', 100_000])
+  await burst(site, 3_000, () => site.refs.a.tell('write', ['note']))
   await site.world.advance(3_000)
 
-  t.regex(differences(site).join(), /a different field "notes"/)
+  t.regex(differences(site).join(), /a different snapshot/)
 })
 
-test('a primary on which a handler alone throws is named with that message, although it is stopped (R13)', async (t) => {
+test('a primary on which apply alone throws is named with that operation, although it is stopped (R13)', async (t) => {
   const site = await shopSite()
   const [primary] = await site.roles()
-  await t.throwsAsync(site.ask('a', 'check', [primary]))
+  await t.throwsAsync(site.ask('a', 'write', ['check', [primary]]))
   await site.world.advance(5_000)
 
-  t.regex(differences(site).join(), /different results for the message "check"/)
+  t.regex(differences(site).join(), /different results for the operation \["check"/)
 })
 
 test('equal replicas are not reported, even if an asynchronous primary loses writes', async (t) => {
   const site = await shopSite({ strategy: new Asynchronous() })
   const [primary, backup] = await site.roles()
   await burst(site, 500)
-  await site.ask(primary, 'count')
+  await site.ask(primary, 'write', ['count'])
   site.isolate(primary)
-  await site.ask(primary, 'count')
-  for (let i = 0; i < 5; i++) await site.ask(backup, 'fill', i)
+  await site.ask(primary, 'write', ['count'])
+  for (let i = 0; i < 5; i++) await site.ask(backup, 'write', ['fill', i])
   site.world.network.heal()
   await site.world.advance(8_000)
   await burst(site, 500)
@@ -110,15 +115,15 @@ test('equal replicas are not reported, even if an asynchronous primary loses wri
 const drillOf = (event, join, message) =>
   drill(event, {
     start: async (node) => join(await node.createSystem({ seeds: node.others, stopOnSignals: true, log: false }), node),
-    request: (ref, index) => ref.ask(message, index),
+    request: (ref, index) => ref.ask('write', message === undefined ? index : [message]),
     perSecond: 2,
     stableMs: 2_000,
   })
 
-test('a drill fails for an actor whose replicas differ, and passes for one whose replicas agree', async (t) => {
-  const join = (system, node) => replicaGroup(system, shopOn(node), { disk: node.disk })
+test('a drill fails for a state machine whose replicas differ, and passes for one whose replicas agree', async (t) => {
+  const join = (system, node) => replicaGroup(system, 'shop', shopOn(node), { disk: node.disk })
 
-  t.regex((await drillOf('rolling-restart', join, 'note')).overBudget.operator, /different field "notes"/)
+  t.regex((await drillOf('rolling-restart', join, 'note')).overBudget.operator, /different snapshot/)
   // This package cannot import the console, so the drill reads no status.
   t.deepEqual(Object.keys((await drillOf('rolling-restart', join, 'count')).overBudget), ['unreadable'])
 })
@@ -127,7 +132,7 @@ test('a snapshot that omits the state fails a drill without countLost', async (t
   const forgetful = (count = 0) => ({ apply: () => ++count, snapshot: () => null, restore() {} })
   const join = (system, { disk }) => replicaGroup(system, 'counter', forgetful, { disk })
   for (const event of ['rolling-restart', 'replace-machines'])
-    t.regex((await drillOf(event, join, 'write')).overBudget.operator, /different results for the operation \d+/)
+    t.regex((await drillOf(event, join)).overBudget.operator, /different results for the operation \d+/)
 })
 
 // Hashes

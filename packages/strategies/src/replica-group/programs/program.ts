@@ -28,17 +28,29 @@ export interface Facade {
 }
 
 /** The snapshot of a replicated actor. */
-export interface ActorSnapshot {
+export type ActorSnapshot = CallSnapshot | ChangeSnapshot
+
+/** Format 1. */
+export interface CallSnapshot {
   readonly state: Record<string, unknown>
   /** The fields of the initial state that a handler has deleted. */
   readonly deleted: readonly string[]
   readonly wallMs: number
   readonly seed: number
+  /** The same state with its shared objects, in the chunks of format 2, until the first write. 0.5.0 ignores it. */
+  readonly initial?: readonly Uint8Array[]
+}
+
+export interface ChangeSnapshot {
+  readonly format: number
+  readonly chunks: readonly Uint8Array[]
+  readonly wallMs: number
 }
 
 export function isActorSnapshot(snapshot: unknown): snapshot is ActorSnapshot {
-  const { state, deleted, wallMs, seed } = Object(snapshot) as Partial<ActorSnapshot>
-  return typeof state === 'object' && Array.isArray(deleted) && typeof wallMs === 'number' && typeof seed === 'number'
+  const { state, deleted, wallMs, seed, format, chunks } = Object(snapshot) as Partial<CallSnapshot & ChangeSnapshot>
+  const isOfCalls = typeof state === 'object' && Array.isArray(deleted) && typeof seed === 'number'
+  return typeof wallMs === 'number' && (isOfCalls || (typeof format === 'number' && Array.isArray(chunks)))
 }
 
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()

@@ -97,7 +97,7 @@ test('a replicated actor gives a handler’s error to the asker, and logs that o
   await site.ask('a', 'sell', sale)
 
   await t.throwsAsync(site.ask('b', 'sell', sale), { message: /a1 is taken/ })
-  await t.throwsAsync(site.ask('b', 'late'), { message: /synchronous, because each replica runs it/ })
+  await t.throwsAsync(site.ask('b', 'late'), { message: /must be synchronous/ })
   t.is((await t.throwsAsync(site.ask('b', 'refund'))).reason, 'unhandled')
   site.refs.b.tell('sell', sale)
   await site.world.advance(100)
@@ -129,12 +129,13 @@ test('a stop without a primary ends, and logs the told writes that may be lost',
 })
 
 test('a primary rejects a message that only newer nodes know, and no replica applies it', async (t) => {
-  const definition = (version) => replicated(Office, () => (version === '1' ? { old() {} } : { old() {}, fresh() {} }))
+  const definition = (version) =>
+    replicated(Office, (ctx) => ctx.state({}) && { old() {}, ...(version !== '1' && { fresh() {} }) })
   const site = await new GroupSite('abc', (node) => replicaGroup(node.system, definition(node.version))).start()
   const [, backup] = await site.roles()
   await site.deploy('2', backup)
 
-  await t.throwsAsync(site.ask(backup, 'fresh'), { message: /update them before you send it/ })
+  await t.throwsAsync(site.ask(backup, 'fresh'), { message: /update all nodes before you send it/ })
   await site.world.advance(2_000)
   t.notRegex(site.logs.join(), /other results/)
 })
@@ -146,45 +147,105 @@ test('replicaGroup rejects a definition that cannot be replicated, with a way ou
 
   rejects(() => ({ async save() {} }), /"save".*synchronous/)
   rejects(async () => ({}), /a synchronous function that returns the handlers/)
-  rejects((ctx) => ctx.state({ at: new (class Seat {})() }), /plain data, without an instance of Seat/)
+  rejects((ctx) => ctx.state({ at: new (class Seat {})() }), /an instance of Seat/)
   rejects((ctx) => ctx.state([]), /plain data/)
-  rejects((ctx) => ({ ...ctx.state({}), ...ctx.state({}) }), /called once/)
+  rejects((ctx) => ctx.state({}) && ctx.state({}), /called once/)
+  rejects(() => ({ sell() {} }), /calls ctx.state/)
   rejects(() => ({ $check() {} }), /without a leading/)
   rejects(() => ({}), /passed before the definition/, 'shop/office')
   t.throws(() => replicated('office', () => ({})), { message: /protocol\(/ })
   t.notThrows(() => replicaGroup(system, 'second', office))
 })
 
-test('each replica warns once of an instance of a class that a handler has stored', async (t) => {
-  const carts = replicated(protocol('carts'), (ctx) => {
-    const { all } = ctx.state({ all: new Map() })
-    return { open: (key) => void all.set(key, key === 'plain' ? {} : new (class Cart {})()) }
-  })
-  const site = await new GroupSite('abc', ({ system }) => replicaGroup(system, carts)).start()
-  const counts = []
-  for (const key of ['plain', 'ada', 'bob']) {
-    await site.ask('a', 'open', key)
-    await site.world.advance(2_000)
-    counts.push(site.logs.filter((line) => /"carts" contains an instance of Cart.*plain data/.test(line)).length)
-  }
-  t.deepEqual(counts, [0, 3, 3])
+test('a write keeps its random id and its old rule through a kill of all nodes, and one that throws changes nothing (R9)', async (t) => {
+  let runs = 0
+  const shop = ({ version, name }) =>
+    replicated(Office, (ctx) => {
+      const state = ctx.state({ orders: [], byId: new Map() })
+      return {
+        order(cents) {
+          const order = { id: `${name}-${++runs}`, cents, isOpen: true }
+          state.orders.push(order)
+          state.byId.set(order.id, order)
+          if (cents > (version === '1' ? 100 : 10)) throw new TypeError('too much')
+          return order.id
+        },
+        cancel: (id) =>
+          state.byId.has(id)
+            ? Object.assign(state.byId.get(id), { isOpen: false })
+            : ctx.replyError(new Error('unknown')),
+        all: query(() => state.orders),
+      }
+    })
+  const site = await new GroupSite('abc', (node) => replicaGroup(node.system, shop(node), { disk: node.disk })).start()
+  const id = await site.ask('a', 'order', 50)
+  await t.throwsAsync(site.ask('b', 'order', 500), { message: /too much/ })
+  for (const name of 'abc') site.world.crash(name)
+  await site.world.during(Promise.all([...'abc'].map((name) => site.world.boot(name, '2'))))
+  await site.deploy('2')
+  await site.ask('c', 'cancel', id)
+  await t.throwsAsync(site.ask('c', 'cancel', 'other'), { message: /unknown/ })
+
+  t.deepEqual(await site.ask('b', 'all'), [{ id, cents: 50, isOpen: false }])
+  t.is(runs, 2)
+  t.is(site.logs.filter((line) => /has failed at/.test(line)).length, 1)
 })
 
-test('replicaGroup warns of an actor that has writes and no ctx.state', async (t) => {
-  const site = await officeSite('a')
-  const { system } = site.world.nodes.get('a')
-  replicaGroup(
-    system,
-    'reader',
-    replicated(Office, () => ({ time: query(() => 0) })),
-  )
-  t.notRegex(site.logs.join(), /does not call ctx.state/)
-  replicaGroup(
-    system,
-    'writer',
-    replicated(Office, () => ({ sell() {} })),
-  )
-  t.regex(site.logs.join(), /"writer" does not call ctx.state/)
+test('a migrate runs on the primary, so all replicas get the same random ids (R9)', async (t) => {
+  const users = ({ version, name }) =>
+    replicated(Office, (ctx) => {
+      const state = ctx.state({ id: '' }, version === '1' ? {} : { version: 2, migrate: () => ({ id: name }) })
+      return { touch() {}, id: query(() => state.id) }
+    })
+  const site = await new GroupSite('abc', (node) =>
+    replicaGroup(node.system, users(node), { disk: node.disk, reads: 'any' }),
+  ).start()
+  await site.ask('a', 'touch')
+  await site.deploy('2')
+  const ids = new Set()
+  for (const name of 'abc') ids.add(await site.ask(name, 'id'))
+
+  t.regex([...ids].join(), /^[abc]$/)
+})
+
+test('a query of a group without writes cannot change its state (R9)', async (t) => {
+  const counter = replicated(Office, (ctx) => {
+    const state = ctx.state({ count: 0 })
+    return { next: query(() => ++state.count) }
+  })
+  const site = await new GroupSite('a', ({ system }) => replicaGroup(system, counter, { copies: 1 })).start()
+  await t.throwsAsync(site.ask('a', 'next'), { message: /a query changes the state/ })
+})
+
+test('a thrown object that cannot become a string fails only its own write', async (t) => {
+  const machine = () => ({
+    apply(order) {
+      if (order.items === 0) throw order
+      return order.items
+    },
+    snapshot: () => null,
+    restore() {},
+  })
+  const site = await new GroupSite('abc', ({ system }) => replicaGroup(system, 'orders', machine)).start()
+
+  await t.throwsAsync(site.ask('a', 'write', { items: 0, toString: 1 }))
+  t.is(await site.ask('b', 'write', { items: 2 }), 2)
+})
+
+test('the groups of a node list their disk once', async (t) => {
+  let listings = 0
+  const world = new World({ seed: 1 })
+  const refs = []
+  world.add('a', async (node) => {
+    const system = await node.createSystem({ log: false })
+    const list = () => node.disk.list().finally(() => listings++)
+    const disk = new Proxy(node.disk, { get: (real, name) => (name === 'list' ? list : real[name]?.bind(real)) })
+    for (let i = 0; i < 10; i++) refs.push(replicaGroup(system, `g${i}`, office, { copies: 1, disk }))
+  })
+  await world.start()
+  await world.during(Promise.all(refs.map((ref) => ref.ask('discard'))))
+
+  t.is(listings, 1)
 })
 
 // Order

@@ -1,4 +1,4 @@
-import { type Clock, InvalidOptionError, type Protocol, type Random } from '@troupe/core'
+import { type Clock, type Forwarded, InvalidOptionError, type Protocol, type Random } from '@troupe/core'
 import type { ReplicaGroupStatus } from '../status.ts'
 import type { VersionOptions } from './versions.ts'
 
@@ -7,7 +7,7 @@ export interface Replicated<P> extends Protocol<P> {
   readonly replicate: (context: ReplicatedContext) => object
 }
 
-/** The context of a replicated actor. It has no effects, because each replica runs each write, and runs it again after a restart. */
+/** The context of a replicated actor. A write takes effect only through the state and its result. */
 export interface ReplicatedContext {
   /**
    * The state, as plain data. Change it in place, in handlers that are no `query`. Call it once, in the setup.
@@ -15,15 +15,19 @@ export interface ReplicatedContext {
    * @param initial the state of a new group. It also supplies the fields that a saved state lacks
    */
   state<S extends object>(initial: S, options?: VersionOptions<S>): S
-  /** The group's version, which is the same for a write on all replicas. It is lower than that of this code until all nodes are updated. */
+  /** The group's version. It is lower than that of this code until all nodes are updated. */
   readonly version: number
   /**
    * Both methods return the primary's time when it accepted the write, in ms since 1970. That time never goes back. A query gets the
    * time of its replica, if that is later.
    */
   readonly clock: Clock
-  /** Gives a write the same numbers on all replicas. They are predictable, so use them for no secret. */
+  /** Repeats its numbers in a simulation. They are predictable, so use them for no secret. */
   readonly random: Random
+  /** A deep copy of a value that may contain parts of the state. Use it in place of `structuredClone`. */
+  copy<T>(value: T): T
+  /** Refuses the request on purpose, with an error that clients may read. Unlike a throw, it keeps the handler's changes, and is not logged. */
+  replyError(error: unknown): Forwarded
 }
 
 /** The message that the ref of a replicated actor has beside its protocol. */
@@ -33,12 +37,14 @@ export interface ReplicatedStatus {
 
 /** One synchronous function per message. */
 type ReplicatedHandlers<P> = {
-  [K in keyof P]: P[K] extends (...args: infer A) => infer R ? (...args: A) => Awaited<R> : unknown
+  [K in keyof P]: P[K] extends (...args: infer A) => infer R
+    ? ((...args: A) => Awaited<R>) | ((...args: A) => Awaited<R> | Forwarded)
+    : unknown
 }
 
 /**
- * Defines an actor whose state is replicated. Each replica runs each handler that is no `query`, so handlers must be synchronous, and
- * depend only on their payload and their context. A handler that throws must do so before it changes the state.
+ * Defines an actor whose state is replicated. A handler that is no `query` runs once, on the primary, and the replicas get its changes.
+ * Handlers are synchronous. One that throws changes nothing.
  *
  * ```ts
  * const office = replicated(Office, (ctx) => {
@@ -49,7 +55,7 @@ type ReplicatedHandlers<P> = {
  *   }
  * })
  * ```
- * @param setup runs whenever a replica loads a state
+ * @param setup runs whenever a replica loads a state. It may take objects out of the state, but no values
  * @throws {InvalidOptionError}
  */
 export function replicated<P>(

@@ -86,7 +86,10 @@ function toRaftMachine(machine: UserMachine, group: string, options: VersionOpti
     call(machine.restore, snapshot)
   }
   const snapshot = (): unknown => machine.snapshot()
-  const versions: Versions = new Versions({ options: () => options, read: snapshot, write: restore })
+  const versions: Versions = new Versions({
+    options: () => options,
+    convert: (convert) => restore(copyOf(convert(copyOf(snapshot())))),
+  })
   return {
     [VERSIONS]: versions,
     apply: (operation) => copyOf(call(machine.apply, operation)),

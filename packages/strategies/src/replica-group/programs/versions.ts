@@ -1,7 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
 import { is, type OptionCheck } from '@troupe/core/internal'
-import type { StateVersions } from '../../consensus/raft/state-version.ts'
-import { copyOf } from './program.ts'
+import type { StateVersions, VersionChange } from '../../consensus/raft/state-version.ts'
 
 /** Lets the code of a group change under traffic. `S` is the state of an actor, or the snapshot of a state machine. */
 export interface VersionOptions<S> {
@@ -25,10 +24,10 @@ export const VERSION_CHECKS: Readonly<Record<keyof VersionOptions<unknown>, Opti
 /** The state of a machine. */
 interface Convertible {
   options(): VersionOptions<unknown>
-  /** The version has changed, but not the state. */
+  /** The version has changed. */
   relabel?(): void
-  read(): unknown
-  write(state: unknown): void
+  /** Replaces the state by the result of `convert`, which must get a copy. */
+  convert(convert: (state: unknown) => unknown): void
 }
 
 /** The versions of one machine. */
@@ -44,27 +43,35 @@ export class Versions implements StateVersions {
   }
 
   mayFail(to: number): boolean {
-    return this.#conversionTo(to) !== undefined || this.#state.relabel !== undefined
+    return this.conversionOf({ from: this.current, to }) !== undefined || this.#state.relabel !== undefined
   }
 
-  change(to: number): void {
-    const from = this.current
-    const convert = this.#conversionTo(to)
-    if (convert === undefined) {
-      this.current = to
-      return void this.#state.relabel?.()
-    }
-    const converted = convert(copyOf(this.#state.read()), Math.min(from, to))
-    if (converted === undefined || converted instanceof Promise) {
-      const expected = 'a synchronous function that returns the converted state'
-      throw new InvalidOptionError('replicaGroup', to > from ? 'migrate' : 'downgrade', expected, convert)
-    }
-    this.current = to
-    this.#state.write(copyOf(converted))
+  change(to: number, isConverted = false): void {
+    const convert = isConverted ? undefined : this.conversionOf({ from: this.current, to })
+    if (convert === undefined) this.current = to
+    else
+      this.#state.convert((state) => {
+        const converted = convert(state)
+        this.current = to
+        return converted
+      })
+    this.#state.relabel?.()
   }
 
-  #conversionTo(to: number): VersionOptions<unknown>['migrate'] {
-    const { migrate, downgrade } = this.#state.options()
-    return to > this.current ? migrate : downgrade
+  /** @returns undefined if the state is used unchanged */
+  conversionOf({ from, to }: VersionChange): ((state: unknown) => unknown) | undefined {
+    const option = to > from ? 'migrate' : 'downgrade'
+    const convert = this.#state.options()[option]
+    if (convert === undefined) return undefined
+    return (state) => {
+      const converted = convert(state, Math.min(from, to))
+      if (converted !== undefined && !(converted instanceof Promise)) return converted
+      throw new InvalidOptionError(
+        'replicaGroup',
+        option,
+        'a synchronous function that returns the converted state',
+        convert,
+      )
+    }
   }
 }

@@ -45,6 +45,11 @@ export class VersionControl {
       this.#isChanging = true
       this.#ctx.task(() => this.#change(ref, { from, to }))
     }
+    const isActivated = member.machine.runner?.isActive === true && view.logsChanges !== true
+    return this.#withVersion(isActivated ? { ...view, version: view.version + 1, logsChanges: true } : view, from)
+  }
+
+  #withVersion(view: View, from: number): View {
     const { state, ...rest } = view
     const canDowngrade = this.#canDowngrade(from) && this.#failed.size === 0
     if (from === 1) return state === undefined ? view : { ...rest, version: view.version + 1 }
@@ -57,17 +62,13 @@ export class VersionControl {
     return canDowngrade && version === from
   }
 
-  /** Spares count too, because each may get a replica at any time. */
   #targetOf(from: number, view: View, reports: readonly Report[]): number {
     const own = this.#settings.program.version
-    const isMember = ({ id }: Report): boolean => view.members.some((member) => member.id === id)
-    const holders = reports.filter((one) => one.stop === 'none' || isMember(one))
-    const versions = holders.map(({ codeVersion }) => codeVersion)
+    const versions = holdersOf(view, reports).map(({ codeVersion }) => codeVersion)
     if (versions.some((version) => version > own)) return from
     const lowest = Math.min(own, ...versions)
     if (lowest < from) return this.#canDowngrade(from) ? lowest : from
-    const areAllHere = holders.filter(isMember).length === view.members.length
-    return areAllHere && lowest === own && this.#canCommit(view) ? own : from
+    return areAllHere(view, reports) && lowest === own && this.#canCommit(view) ? own : from
   }
 
   /** A change that waits in the log is not in the view, so older code could take it over, and then fail at it. */
@@ -110,6 +111,21 @@ export class VersionControl {
       this.#isChanging = false
     }
   }
+}
+
+/** Spares count too, because each may get a replica at any time. */
+function holdersOf(view: View, reports: readonly Report[]): readonly Report[] {
+  return reports.filter(({ id, stop }) => stop === 'none' || view.members.some((member) => member.id === id))
+}
+
+function areAllHere({ members }: View, reports: readonly Report[]): boolean {
+  return members.every(({ id }) => reports.some((report) => report.id === id))
+}
+
+/** Whether no replica has 0.5.0, which can only apply calls. An absent one has nothing to lose while the group has no writes. */
+export function mayLogChanges(view: View | null, reports: readonly Report[]): boolean {
+  if (view === null || holdersOf(view, reports).some(({ readsChanges }) => readsChanges !== true)) return false
+  return !view.hasWrites || areAllHere(view, reports)
 }
 
 function convertCopy(original: AnyMachine, copy: AnyMachine, { from, to }: VersionChange): void {
