@@ -85,9 +85,10 @@ export class Incarnation implements Context<AnyProtocol> {
   get caller(): Caller | null {
     this.check('caller')
     const cell = this.#cell
-    // A callback may serve other requests than the one that has started it, as that of a shared connection or a batch does.
-    if (cell.dispatcher.running !== cell && !cell.isSettingUp && workOf(cell) === null)
-      throw new NoMessageError(cell.path, 'ctx.caller', READ_IN_HANDLER)
+    // A callback, a task or an interleaved handler may serve the requests of other callers too, as in a batch.
+    const isHandler =
+      cell.dispatcher.running === cell || (cell.interleavedNames === null && workOf(cell)?.kind === 'blocking')
+    if (!isHandler && !cell.isSettingUp) throw new NoMessageError(cell.path, 'ctx.caller', READ_IN_HANDLER)
     return callerOf(this.message)
   }
 
@@ -478,7 +479,7 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 }
 
-const READ_IN_HANDLER = 'read it in the handler or its ctx.task, and pass it to the callback'
+const READ_IN_HANDLER = 'read it before the first await of the handler, and pass it on'
 
 const SUBSCRIBE_CHECKS = { reachable: is.boolean } as const
 

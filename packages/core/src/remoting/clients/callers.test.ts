@@ -266,20 +266,21 @@ async function readByTwo(t, handlersOf, options = {}) {
   return read
 }
 
-test('ctx.caller follows a handler through its awaits, also with interleave, and into its tasks and pipes (law 32)', async (t) => {
+test('ctx.caller follows a handler through its awaits, also beside a task, and into its pipes (law 32)', async (t) => {
   const promising = (ctx, read) => ({ who: (name) => ctx.sleep(name === 'ada' ? 20 : 10).then(() => read(name)) })
   const tasked = (ctx, read) => ({
     async who(name) {
+      ctx.task(() => ctx.sleep(100))
       await ctx.sleep(20)
-      ctx.task(() => ctx.sleep(10).then(() => read(name)))
+      read(name)
     },
   })
   const piping = (ctx, read) => ({
     who: (name) => ctx.pipe(Promise.resolve(name), 'piped'),
     piped: read,
   })
-  for (const [handlersOf, options] of [[promising], [promising, { interleave: ['who'] }], [tasked], [piping]])
-    t.deepEqual(await readByTwo(t, handlersOf, options), { ada: 'ada', bob: 'bob' })
+  for (const handlersOf of [promising, tasked, piping])
+    t.deepEqual(await readByTwo(t, handlersOf), { ada: 'ada', bob: 'bob' })
 })
 
 test('ctx.caller throws in a callback that outlives its handler, while another handler is pending or none (law 32)', async (t) => {
@@ -293,15 +294,20 @@ test('ctx.caller throws in a callback that outlives its handler, while another h
 })
 
 test('ctx.caller never names the caller who has started a batch to the others in it (law 32)', async (t) => {
-  const read = await readByTwo(t, (ctx, read) => {
-    const batch = []
-    return {
-      who(name) {
-        if (batch.push(name) === 1) void ctx.sleep(50).then(() => batch.forEach(read))
-      },
+  const starts = [
+    [(_ctx, flush) => void flush()],
+    [(ctx, flush) => ctx.task(flush)],
+    [(_ctx, flush) => flush(), { interleave: ['who'] }],
+  ]
+  for (const [start, options] of starts) {
+    const handlersOf = (ctx, read) => {
+      const batch = []
+      return {
+        who: (name) => batch.push(name) === 1 && start(ctx, () => ctx.sleep(50).then(() => batch.forEach(read))),
+      }
     }
-  })
-  t.deepEqual(read, { ada: 'NO_MESSAGE', bob: 'NO_MESSAGE' })
+    t.deepEqual(await readByTwo(t, handlersOf, options), { ada: 'NO_MESSAGE', bob: 'NO_MESSAGE' })
+  }
 })
 
 test('an offer with a caller waits for room, and onUndelivered gets tells with a caller', async (t) => {
