@@ -128,8 +128,8 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
   const isOnlyWork = (): boolean => cell.busy !== null && cell.pending.size + life.tasks + life.pipes === 1
 
   /** Applies a call to the current message, or after an await to that of the handler that returns `result`. */
-  const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void, isImmediate = false): R => {
-    if (isAfterAwait() && !isImmediate)
+  const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void): R => {
+    if (isAfterAwait())
       return late.add(name, result, cell.turns, cell.pending.size + life.tasks + life.pipes === 1, apply)
     apply(cell.at ?? NO_MESSAGE)
     return result
@@ -279,18 +279,13 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       if (cell.stash.length >= capacity) cell.stash = cell.stash.filter(({ origin }) => origin?.remainingMs() !== 0)
       if (cell.stash.length >= capacity) throw new StashFullError(path, capacity)
       const before = unstashes
-      return answer(
-        'stash',
-        new Forwarded(),
-        (queued) => {
-          cell.stash.push({ ...queued, origin: takeHandled(queued) })
-          cell.hasForwarded = true
-          if (cell.at === queued) cell.at = null
-          // An unstash between the call and the end of its handler includes this message.
-          if (unstashes !== before) unstash(cell)
-        },
-        isOnlyWork(),
-      )
+      return answer('stash', new Forwarded(), (queued) => {
+        cell.stash.push({ ...queued, origin: takeHandled(queued) })
+        cell.hasForwarded = true
+        if (cell.at === queued) cell.at = null
+        // An unstash between the call and the end of its handler includes this message.
+        if (unstashes !== before) unstash(cell)
+      })
     },
     unstash: () => {
       unstashes++
@@ -324,16 +319,11 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
       answer('replyError', new Forwarded(), (queued) => refuseTo(takeOrigin(queued), error)),
     forward: (target: AnyRef, message?: string, payload?: unknown) => {
       const receiver = asRef(target)
-      return answer(
-        'forward',
-        new Forwarded(),
-        (queued) => {
-          const sent = message === undefined ? queued : { message, payload }
-          if (sent === NO_MESSAGE) throw new NoMessageError(path, 'forward')
-          receiver.deliver(sent.message, sent.payload, takeHandled(queued))
-        },
-        isOnlyWork(),
-      )
+      return answer('forward', new Forwarded(), (queued) => {
+        const sent = message === undefined ? queued : { message, payload }
+        if (sent === NO_MESSAGE) throw new NoMessageError(path, 'forward')
+        receiver.deliver(sent.message, sent.payload, takeHandled(queued))
+      })
     },
 
     register: ({ id }: Protocol<unknown>) => page.registry.register(id, ref),

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { bounded } from '../../mailbox/bounded.ts'
-import { nodeTest, timePasses, world } from '../../testing/world.ts'
+import { isPage, nodeTest, timePasses, world } from '../../testing/world.ts'
 import { actor } from '../actor.ts'
 
 const endOf = (ask) => ask.catch((error) => `${error.outcome}: ${error.cause?.causeCode ?? error.cause?.message}`)
@@ -145,6 +145,22 @@ nodeTest('a callback of an earlier request costs the only pending handler nothin
   }
 })
 
+test('a forward or a stash in a callback of an earlier request never takes that of a handler with a result (law 29)', async (t) => {
+  const echo = actor('echo', () => ({ get: () => 'echo' }))
+  for (const call of [(ctx) => ctx.forward(ctx.spawn(echo)), (ctx) => ctx.stash()]) {
+    const { runtime, system } = await world()
+    const setup = (ctx) => ({
+      leave: () => void timePasses(runtime, 10).then(() => call(ctx)),
+      get: async () => timePasses(runtime, 20).then(() => 'own'),
+    })
+    const ref = system.spawn(actor('desk', setup))
+    ref.tell('leave')
+    const end = endOf(ref.ask('get'))
+    await runtime.advance(100)
+    t.is(await end, isPage() ? 'failed: NO_MESSAGE' : 'own')
+  }
+})
+
 test('the callback of a shared connection refuses the request that waits for it, also without returning that', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => {
@@ -212,7 +228,7 @@ test('a handler that defers its reply after an await, and returns nothing, does 
   t.is(await end, 'failed: NO_MESSAGE')
 })
 
-test('a forward after an await keeps its order with the further messages of its handler (law 1)', async (t) => {
+nodeTest('a forward after an await keeps its order with the further messages of its handler (law 1)', async (t) => {
   const { runtime, system } = await world()
   const log = []
   const ledger = system.spawn(actor('ledger', () => ({ unhandled: (name) => void log.push(name) })))
