@@ -438,7 +438,8 @@ async function closed(socket: Socket): Promise<string> {
   socket.on('data', (bytes) => {
     received += String(bytes)
   })
-  if (!socket.closed) await once(socket, 'close')
+  // `once` would reject if the server resets the connection.
+  if (!socket.closed) await new Promise((resolve) => socket.once('close', resolve))
   return received
 }
 
