@@ -6,8 +6,7 @@ import { ConsoleAgent, nodeAgent } from './agent.ts'
 import type { Fault } from './health/fault.ts'
 import { reportersOf, type Survey } from './health/survey.ts'
 import { verdictOf } from './health/verdict.ts'
-import { type QueueOverviews, type TroubledRuns, withoutExample } from './health/work-faults.ts'
-import { withoutError } from './history.ts'
+import type { QueueOverviews, TroubledRuns } from './health/work-faults.ts'
 import { findQueueOverview, findRunTrouble, type PartRow, partsOf } from './parts.ts'
 import type { NodeHealth, NodeReport } from './report.ts'
 
@@ -52,12 +51,6 @@ export async function clusterView(
   const reporters = [...reportersOf(survey)].map(([name, { uid }]) => [name, uid] as const)
   const release = releaseOf(survey)
   return { version: 1, ...survey, verdict, reporters, ...(release !== undefined && { release }) }
-}
-
-/** The view for a reader without the token. */
-export function withoutErrors(view: ClusterView): ClusterView {
-  const nodes = view.nodes.map((node) => ({ ...node, problems: node.problems.map(withoutError) }))
-  return { ...view, nodes, verdict: view.verdict.map(withoutExample) }
 }
 
 /** The reason why a running node must not be removed yet, or null. @param node its name, or its id in a keyspace */

@@ -527,35 +527,6 @@ test('a console without a token shows anybody its status, and states only by its
   t.is(await statusOf('/actors', { headers: { cookie } }), 200)
 })
 
-test('the open status shows that a handler has failed, but not its error, which may quote a payload', async (t) => {
-  const { system, url, get } = await served(t)
-  const Till = protocol<{ pay: (card: string) => void }>('till')
-  const till = actor(Till, () => ({
-    pay(card) {
-      throw new Error(`${card} is declined`)
-    },
-  }))
-  await t.throwsAsync(system.spawn(till).ask('pay', 'card-4111'))
-  const readUntil = async (response: Response, end: string): Promise<string> => {
-    let text = ''
-    for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
-      text += chunk
-      if (text.includes(end)) break
-    }
-    return text
-  }
-  for (const [path, end] of [
-    ['/statusz', '}\n'],
-    ['/live', '}\n'],
-    ['/cluster/events', 'actor-restarted'],
-  ] as const) {
-    t.regex(await readUntil(await get(path), end), /card-4111/, path)
-    const open = await readUntil(await globalThis.fetch(url + path), end)
-    t.regex(open, /actor-failed/, path)
-    t.notRegex(open, /card-4111/, path)
-  }
-})
-
 test('the link of a console does not contain a token that was given', async (t) => {
   const { system } = await served(t)
   const { url, link } = await serveConsole(system, { token: 'secret' })

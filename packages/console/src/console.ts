@@ -6,7 +6,7 @@ import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
 import { type Asset, assetAt, POLICY } from './assets.ts'
-import { type ClusterView, clusterView, faultsOf, withoutErrors } from './cluster-view.ts'
+import { clusterView, faultsOf } from './cluster-view.ts'
 import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, listEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
@@ -275,8 +275,6 @@ class Routes {
       return isPage ? sendAsset(response, status, assetAt('/login.html')!) : json(response, status, { error: refusal })
     }
     if (asset !== null) return sendAsset(response, 200, asset)
-    const showsErrors = access === 'all'
-    const shown = (view: ClusterView): ClusterView => (showsErrors ? view : withoutErrors(view))
     switch (pathname) {
       case '/metrics': {
         this.#metrics ??= metricsOf(this.#system, this.#refusals)
@@ -288,19 +286,13 @@ class Routes {
         return text(response, 200, parts.join(''), this.#metrics.contentType)
       }
       case '/statusz':
-        return json(response, 200, shown(await clusterView(this.#system)))
+        return json(response, 200, await clusterView(this.#system))
       case '/cluster/members':
         return json(response, 200, this.#system.members)
       case '/cluster/events':
-        return streamEvents(
-          response,
-          this.#system,
-          this.#agent.history,
-          Number(request.headers['last-event-id']),
-          showsErrors,
-        )
+        return streamEvents(response, this.#system, this.#agent.history, Number(request.headers['last-event-id']))
       case '/live':
-        return streamLatest(response, this.#system, (show) => this.#live.subscribe((view) => show(shown(view))))
+        return streamLatest(response, this.#system, (show) => this.#live.subscribe(show))
       case '/actors':
         return this.#answerActors(response, searchParams)
       case '/actor':

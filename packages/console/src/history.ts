@@ -130,15 +130,6 @@ function keepLast<V>(map: Map<string, V>, key: string, value: V): void {
   if (map.size > MAX_PROBLEMS) map.delete(map.keys().next().value!)
 }
 
-/** The events and problems whose text is that of any error. */
-const OF_ERROR: ReadonlySet<string> = new Set(['actor-failed', 'stop-task-failed', 'interceptor-failed'])
-
-/** An event or a problem for a reader without the token. The text of an error may quote a state or a payload. */
-export function withoutError<Row extends Pick<Problem, 'type' | 'text' | 'stack'>>(row: Row): Row {
-  const text = OF_ERROR.has(row.type) ? 'failed; open the link of the console to see the error' : row.text
-  return { ...row, text, stack: undefined }
-}
-
 interface Line {
   readonly subject: string
   readonly text: string

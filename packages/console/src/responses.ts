@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { ActorSystem } from '@troupe/core'
 import { textsOf } from '@troupe/core/internal'
-import { type History, withoutError } from './history.ts'
+import type { History } from './history.ts'
 
 /** A quiet stream gets a comment so often, in ms. Proxies and `fetch` close a connection that is idle for long. */
 const HEARTBEAT_MS = 10_000
@@ -59,13 +59,7 @@ export function streamLatest(
 }
 
 /** Streams the events after `lastId`. A slow reader catches up from the history, and is told how many events are no longer there. */
-export function streamEvents(
-  response: ServerResponse,
-  system: ActorSystem,
-  history: History,
-  lastId: number,
-  showsErrors: boolean,
-): void {
+export function streamEvents(response: ServerResponse, system: ActorSystem, history: History, lastId: number): void {
   let sentId = history.isOwn(lastId) ? lastId : null
   stream(response, system, (send) => {
     const catchUp = (): void => {
@@ -74,7 +68,7 @@ export function streamEvents(
         const count = event.id - 1 - (sentId ?? event.id - 1)
         const text = `${count} events were dropped, because this reader fell behind`
         if (count > 0) send({ id: event.id - 1, atMs: event.atMs, type: 'events-dropped', subject: '', text })
-        send(showsErrors ? event : withoutError(event), event.id)
+        send(event, event.id)
         sentId = event.id
       }
     }

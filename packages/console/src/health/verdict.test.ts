@@ -11,7 +11,6 @@ import { appearInConsole } from '../console.ts'
 import { dataMetrics } from '../data-metrics.ts'
 import { explained } from './fault.ts'
 import { isHealthy } from './verdict.ts'
-import { withoutExample } from './work-faults.ts'
 
 /** @param open opens the data of a node, and returns its handles */
 async function start(names, open, { hasDisks = true, hidden = null } = {}) {
@@ -193,7 +192,6 @@ test('blocked runs are a fault, also on a node that has not opened their workflo
       (await faults(name)).find(({ kind }) => kind === 'runs-blocked').cause,
       /^workflow order has 2 blocked runs, such as "1": TypeError/,
     )
-  t.true((await faults('a')).map(withoutExample).some(({ cause }) => cause === 'workflow order has 2 blocked runs'))
 })
 
 const mails = (options) => (system) => queue(system, 'mails', { shards: 1, ...options })
@@ -231,7 +229,6 @@ test('a dead letter is a warning for an hour, and then a notice until it is remo
     severity: 'warning',
     cause: 'queue mails has 1 dead letter, most recently "welcome": no mailbox',
   })
-  t.is(withoutExample((await faults('a'))[0]).cause, 'queue mails has 1 dead letter')
   world.setClock('a', { stepMs: 3_600_000 })
   await world.advance(70_000)
   t.deepEqual(ofMails(await faults('a')), ['notice dead-letters'])

@@ -40,14 +40,6 @@ export function isOfWork({ kind }: Fault): boolean {
   return KINDS.includes(kind)
 }
 
-/** The end of a cause that quotes the error of a run or a job. */
-const EXAMPLE = /, (?:such as|most recently) ".*/s
-
-/** A fault for a reader without the token. The text of an error may quote a state or a payload. */
-export function withoutExample(fault: Fault): Fault {
-  return isOfWork(fault) ? { ...fault, cause: fault.cause.replace(EXAMPLE, '') } : fault
-}
-
 /** The faults of entities, workflows, queues, backups and the outbox. */
 export function workFaults(survey: Survey, runs: TroubledRuns, queues: QueueOverviews): readonly Fault[] {
   return [
