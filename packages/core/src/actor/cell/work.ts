@@ -35,7 +35,7 @@ export function followsMessage({ actor, origin }: Cell): boolean {
 
 /** Whether a handler may await. Built-in actors keep their requests apart themselves. */
 export function followsHandler(cell: Cell, name: string, handler: object): boolean {
-  const isAsync = Reflect.get(handler, Symbol.toStringTag) === 'AsyncFunction'
+  const isAsync = (handler as { readonly [Symbol.toStringTag]?: string })[Symbol.toStringTag] === 'AsyncFunction'
   return (isAsync || cell.waiting?.awaitingHandlers?.includes(name) === true) && !isBuiltIn(cell)
 }
 
