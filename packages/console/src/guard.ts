@@ -5,7 +5,7 @@ import { findUserToken } from './user-token.ts'
 
 const COOKIE = 'troupe-console'
 
-/** What a request may see: nothing but the probes, also the status and the metrics, or also states and payloads. */
+/** The access level of a request. `status` adds the status and the metrics to the probes, and `all` adds states and payloads. */
 export type Access = 'probes' | 'status' | 'all'
 
 /** Authenticates requests to a console. */

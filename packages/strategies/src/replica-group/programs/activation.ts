@@ -17,7 +17,7 @@ export interface Activation {
   readonly deleted: readonly string[]
 }
 
-/** Of a state that is too large, this many fields are tried, each with an equal share of the entry. */
+/** The entry holds at most this many fields of a state that is too large. Each field gets an equal share of it. */
 const MAX_FIELDS = 64
 
 export function activationOf({ state, initial, deleted }: CallSnapshot, maxBytes: number): Activation {

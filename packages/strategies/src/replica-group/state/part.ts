@@ -12,7 +12,7 @@ export const PART: unique symbol = Symbol('part')
 export interface Part {
   readonly object: object
   readonly kind: Kind
-  /** What the code sees in place of the object: a proxy, or the copy of a leaf. */
+  /** The proxy, or the copy of a leaf, that the user's code gets in place of the object. */
   readonly view: object
   /** The container in which it was reached first; null for the root. It was there before the write too, or it would have had a part. */
   readonly parent: Part | null
