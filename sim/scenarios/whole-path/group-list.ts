@@ -143,7 +143,7 @@ export class GroupList {
     const member = this.#groups.get(node)!
     const id = node === this.readOnlyNode ? null : wanted
     const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
-    if (id !== null && id % 4 === 0 && member.code.kind === 'actor') member.ref.ask('fail', id + 1).catch(() => {})
+    if (id !== null && id % 4 === 0) void this.#checkFailure(member.fail?.(id + 1))
     const requests = ids.map((each) => this.#request(node, each))
     void this.#checkOrder(node, ids, requests)
     await requests[0]
@@ -162,6 +162,13 @@ export class GroupList {
     if (id !== null) this.#acknowledged.push(id)
     this.#answers.add(ref, seen, floors)
     return seen
+  }
+
+  /** A write that throws must fail, with its own error or with that of a fault. */
+  async #checkFailure(write: Promise<void> | undefined): Promise<void> {
+    if (write === undefined) return
+    const [{ status }] = await Promise.allSettled([write])
+    if (status === 'fulfilled') this.#violate('group-answers-other-write', 'a write that throws was acknowledged')
   }
 
   /** Each request sees the acknowledged writes that its ref has sent before it. */

@@ -49,9 +49,12 @@ type Part = 'end' | 'all'
 
 interface List {
   write: (id: number) => Seen
-  /** Only an actor has it. It makes changes, and then throws. */
-  fail: (id: number) => void
   query: (part: Part) => Seen
+}
+
+interface ActorList extends List {
+  /** Makes changes, and then throws. */
+  fail: (id: number) => void
 }
 
 /** The list as one process runs it. A planted bug replaces a part of it. */
@@ -68,6 +71,8 @@ export interface ListCode {
 
 export interface ListRef {
   readonly ref: Ref<List>
+  /** Sends a write that throws. A state machine has none, because it could not undo its changes. */
+  fail?(id: number): Promise<void>
   status(): Promise<ReplicaGroupStatus>
 }
 
@@ -92,10 +97,10 @@ export function releaseOf({ groupUpdate }: Terms, release: string): Pick<ListCod
 export function joinList(system: ActorSystem, code: ListCode): ListRef {
   if (code.kind === 'actor') {
     const ref = replicaGroup(system, listActor(code), code.options)
-    return { ref, status: () => ref.ask('$status') }
+    return { ref, fail: (id) => ref.ask('fail', id), status: () => ref.ask('$status') }
   }
   const ref = replicaGroup(system, 'list', () => listMachine(code), { ...code.options, ...machineVersionsOf(code) })
-  return { ref: ref as unknown as Ref<List>, status: () => ref.ask('status') }
+  return { ref, status: () => ref.ask('status') }
 }
 
 /** Makes the machine on which a backup is replayed, with the latest code. `end` reads the last one that it has made. */
@@ -124,8 +129,8 @@ export function replayerOf(
   }
 }
 
-function listActor(code: ListCode): Replicated<List> {
-  return replicated(protocol<List>('list'), (ctx) => {
+function listActor(code: ListCode): Replicated<ActorList> {
+  return replicated(protocol<ActorList>('list'), (ctx) => {
     const state = ctx.state({ ...emptyState(code), values: initialState() }, code.versions as object)
     return {
       write(id) {
@@ -133,7 +138,7 @@ function listActor(code: ListCode): Replicated<List> {
         write(state.values, Math.abs(id), wallMs)
         return append(code, state, { id, amount: ctx.random.below(100), wallMs }, ctx.version)
       },
-      fail(id: number) {
+      fail(id) {
         write(state.values, id)
         // Such an error is not logged.
         throw forClients(new Error('failed on purpose'))
