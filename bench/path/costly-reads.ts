@@ -33,7 +33,10 @@ async function readsPerSecond(copies: number, options: ReplicaGroupOptions, forM
     world.add(name, async (node) => {
       const system = await node.createSystem({ seeds: node.others, log: false })
       const index = replicated(Search, () => ({ search: query(() => node.compute(READ_MS)) }))
-      refs.set(name, replicaGroup(system, index, { ...options, copies, holdsCopies: name !== 'caller' }))
+      refs.set(
+        name,
+        replicaGroup(system, index, { ...options, copies, inMemory: true, holdsCopies: name !== 'caller' }),
+      )
     })
   await world.start()
   await world.advance(FORMING_MS)

@@ -48,7 +48,7 @@ export function startOf(setup: Setup): Start {
 
 function groupOn(system: ActorSystem, setup: Setup): Ref<Orders> {
   const { isActor, readsBackups, replicas } = SETUPS[setup]
-  const options = { strategy: new PrimaryBackup(), holdsCopies: replicas.includes(system.name) }
+  const options = { strategy: new PrimaryBackup(), inMemory: true, holdsCopies: replicas.includes(system.name) }
   if (!isActor) return replicaGroup(system, 'orders', table, options)
   const definition = replicated(protocol<Orders>('orders'), (ctx) => {
     const { orders } = ctx.state({ orders: new Map<string, Order>() })

@@ -23,7 +23,10 @@ const counter = (count = 0) => ({
     count = Number(saved)
   },
 })
-const group = replicaGroup(system, 'count', counter, { strategy: STRATEGIES.find((one) => one.name === strategyName)! })
+const group = replicaGroup(system, 'count', counter, {
+  strategy: STRATEGIES.find((one) => one.name === strategyName)!,
+  inMemory: true,
+})
 process.on('message', async (command: Command) =>
   process.send!(await (command === 'write' ? group.ask('write', 1) : primary())),
 )

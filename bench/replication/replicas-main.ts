@@ -36,7 +36,7 @@ const transport = webSocketTransport({
   insecure: true,
 })
 const system = await createSystem({ name, transport, seeds, log: false })
-const group = replicaGroup(system, 'table', table, { strategy: new PrimaryBackup() })
+const group = replicaGroup(system, 'table', table, { strategy: new PrimaryBackup(), inMemory: true })
 process.on('message', async (command: Command) =>
   process.send!(await (command === 'primary' ? primary() : measure(command))),
 )

@@ -16,7 +16,7 @@ export const table = replicated(Links, (ctx) => {
 
 /** Each server joins the replicas of the table, and runs a node that limits the requests to them. */
 export function serve(system: ActorSystem, { replication }: Strategies) {
-  const group = replicaGroup(system, table, { strategy: replication })
+  const group = replicaGroup(system, table, { strategy: replication, inMemory: true })
   const links = actor(Links, (ctx) => ({ save: () => ctx.forward(group), urlOf: () => ctx.forward(group) }))
   system.register(Links, system.spawn(node(links)))
 }

@@ -36,7 +36,7 @@ async function served(t, names, zones, copies = 1) {
   const consoles = await Promise.all(systems.map((one) => serveConsole(one, { token: 'secret', allowActions: true })))
   const [group] = systems.map((system, i) => {
     if (zones !== undefined) store(system, { zone: zones[i - 1], copies })
-    return replicaGroup(system, 'sum', counter, { holdsCopies: i > 0 })
+    return replicaGroup(system, 'sum', counter, { inMemory: true, holdsCopies: i > 0 })
   })
   const rowsOf = (system, i) => keyspace(system, 'rows', { shards: 1, holdsCopies: copies === 1 || i > 0 })
   if (zones !== undefined) await systems.map(rowsOf)[0].put('key', 1)

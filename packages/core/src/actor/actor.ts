@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is, type OptionCheck } from '../options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { Actor, AnyActor, Context } from './context.ts'
 import type { ChildFailed, Handler, Handlers, MessageName, OnePayload, Protocol, ProtocolShape } from './protocol.ts'
@@ -174,6 +175,11 @@ export function neverRefused<A extends AnyActor>(definition: A): A {
  */
 export function builtIn<A extends AnyActor>(definition: A): A {
   return { ...definition, isBuiltIn: true }
+}
+
+/** Makes `spawn` throw if an actor must not run on its runtime. A failed setup would only be logged and retried. */
+export function withRuntimeCheck<A extends AnyActor>(definition: A, checkRuntime: (runtime: Runtime) => void): A {
+  return { ...definition, checkRuntime }
 }
 
 /** Names the messages that change nothing, so that an asker may repeat them. */

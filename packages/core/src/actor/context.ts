@@ -1,6 +1,6 @@
 import type { MailboxStrategy } from '../mailbox/mailbox.ts'
 import type { Random } from '../runtime/random.ts'
-import type { Cancellable, Clock } from '../runtime/runtime.ts'
+import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import type { RestartPolicy, Supervision } from '../supervision/supervision.ts'
 import type { AnyActorOptions } from './actor.ts'
 import type { AskOptions } from './ask/ask.ts'
@@ -49,6 +49,8 @@ export interface AnyActor {
   readonly isFollowed?: boolean
   /** Set by `urgent`. For the packages of Troupe. */
   readonly isUrgent?: boolean
+  /** Set by `withRuntimeCheck`. For the packages of Troupe. */
+  readonly checkRuntime?: (runtime: Runtime) => void
   /** Set by `asRouter`. For the packages of Troupe. */
   readonly isRouter?: boolean
   /** Limits a graceful stop's wait for begun requests below `stopTimeoutMs`, in ms. For the packages of Troupe. */

@@ -54,7 +54,7 @@ export { StaleContextError } from '../errors.ts'
 
 // For strategies
 
-export { builtIn, hosted, urgent, withReads } from '../actor/actor.ts'
+export { builtIn, hosted, urgent, withReads, withRuntimeCheck } from '../actor/actor.ts'
 export { hasRunHandler, hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
 export { throughQueue } from '../actor/ask/overload.ts'
 export { reportingHeldUp } from '../actor/ask/pending-ask.ts'

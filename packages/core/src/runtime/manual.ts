@@ -38,6 +38,7 @@ export function manualRuntime(seed = 1): ManualRuntime {
     },
     random,
     ids: nanoidFrom(random),
+    isVirtual: true,
     advance: (ms) => agenda.advance(ms),
     settle: () => agenda.advance(0),
     async skip(ms) {

@@ -24,6 +24,8 @@ export interface Runtime {
   readonly memory?: () => Memory
   /** Whether `threaded` actors get worker threads. Default false: they run in this thread, as virtual time requires. */
   readonly hasThreads?: boolean
+  /** Whether its time is virtual, as in tests. Replicas then need no disk. Default false. */
+  readonly isVirtual?: boolean
   /** Whether `NODE_ENV` is `production`. Default false. */
   readonly isProduction?: boolean
 }

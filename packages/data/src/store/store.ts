@@ -1,6 +1,6 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
 import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
-import { isZone, storeZone } from '@troupe/strategies/internal'
+import { isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
@@ -48,7 +48,8 @@ export interface StoreStatus extends KeyspaceStatus {
 }
 
 /**
- * Configures where this node stores its data. The keyspaces and entity types that it joins afterwards use these options.
+ * Configures where this node stores its data. The keyspaces and entity types that it joins afterwards use these options, and so do
+ * replica groups for `disk`, `inMemory` and `zone`.
  *
  * Call it right after `createSystem`. A keyspace is created only after all members with a store have reported that they have no files
  * for it. A seed counts as a member without a store if it has not called `store`, `keyspace` or `entities` after 12 s, and any other
@@ -109,6 +110,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       'the same engine whose "membership" was passed to createSystem',
       engine.name,
     )
+  shareWithGroups(system, { ...options })
   data.defaults = { ...options }
   system.extension(storeZone).name = options.zone ?? null
   system.extension(clusterRelease).kept = releaseNamed(keepRelease) ?? CURRENT

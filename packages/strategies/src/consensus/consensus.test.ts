@@ -310,7 +310,7 @@ function byOthers(count: number, latest: Accepted): Accepted {
 test.serial('an acceptor refuses a message without a ballot, and keeps its promises [real time]', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
-  const acceptor = system.spawn(paxosAcceptor({ id: 'a' }))
+  const acceptor = system.spawn(paxosAcceptor({ id: 'a', inMemory: true }))
   const register = new PaxosRegister<number>({ acceptors: [acceptor], proposer: 'p' })
   await register.write('key', 1)
 
@@ -508,7 +508,9 @@ async function nodes(
 function start(system: ActorSystem, options: Partial<RaftOptions> = {}): Ref<Things> {
   // A busy machine may stop a process for a while, which must not cost a member the lead.
   const electionMs = [1_000, 2_000] as const
-  return system.spawn(raft(Things, things, { id: system.name, members: MEMBERS, electionMs, ...options }))
+  return system.spawn(
+    raft(Things, things, { id: system.name, members: MEMBERS, electionMs, storage: memoryRaftStorage(), ...options }),
+  )
 }
 
 /** The code of the next error that an actor fails with. */

@@ -1,5 +1,6 @@
-import { type Disk, InvalidOptionError } from '@troupe/core'
+import { type ActorSystem, type Disk, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal'
+import { diskOfGroup } from '../durability.ts'
 import { checkStrategy, isBuiltIn, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'
@@ -12,9 +13,9 @@ export interface ReplicaGroupOptions {
   readonly strategy?: ReplicationStrategy
   /** The number of replicas, from 1 to 9. Further nodes are spares. Default 3. A system without a transport has 1. */
   readonly copies?: number
-  /** Stores this node's replica, as `nodeDisk(folder)` does. Default: the replica is in memory. */
+  /** Stores this node's replica, as `nodeDisk(folder)` does. Default: the disk of the node's store. */
   readonly disk?: Disk
-  /** Keeps the replica in memory on purpose, so that a node in production does not warn of it. Default false. */
+  /** Keeps the replica in memory on purpose. A group without it or a disk is refused, except on virtual time. Default: as in the store. */
   readonly inMemory?: boolean
   /** With false, this node only sends requests. Default true. */
   readonly holdsCopies?: boolean
@@ -43,12 +44,12 @@ export interface Settings {
 
 export const GROUP_NAME: RegExp = /^[\w-]{1,32}$/
 
-/** @param isAlone whether the node has no transport @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
+/** @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function settingsOf(
+  system: ActorSystem,
   name: string,
   programOf: () => Program,
   options: ReplicaGroupOptions & VersionOptions<unknown>,
-  isAlone: boolean,
 ): Settings {
   if (typeof name !== 'string' || !GROUP_NAME.test(name))
     throw new InvalidOptionError('replicaGroup', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
@@ -69,11 +70,10 @@ export function settingsOf(
     zone: isZone,
     ...VERSION_CHECKS,
   })
-  const { strategy = new Majority(), disk = null, holdsCopies = true, zone = null } = options
+  const { strategy = new Majority(), holdsCopies = true, zone = null } = options
   const stated = isBuiltIn(strategy) ? strategy.options : {}
   const reads = options.reads ?? ('reads' in stated && stated.reads === 'any' ? 'any' : 'primary')
-  if (options.inMemory === true && disk !== null)
-    throw new InvalidOptionError('replicaGroup', 'inMemory', 'omitted when "disk" is set', true)
+  const isAlone = system.address === ''
   const copies = isAlone ? 1 : (options.copies ?? stated.copies ?? 3)
   checkStrategy('replicaGroup', strategy)
   const program = programOf()
@@ -85,5 +85,6 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
+  const disk = diskOfGroup(system, name, options)
   return { name, terms, majority, disk, holdsCopies, reads, zone, acknowledgements, program }
 }

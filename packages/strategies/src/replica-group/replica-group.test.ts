@@ -653,20 +653,6 @@ test('a group whose restore throws names the logs, and asks for no more nodes', 
   t.notRegex((await site.world.during(group.ask('status'))).problem, /start more nodes/)
 })
 
-test('a group in memory is logged in production, unless memory is chosen', async (t) => {
-  const world = new World({ seed: 1 })
-  const logs = []
-  const log = (level, _path, line) => level === 'warn' && logs.push(line)
-  world.add('a', (node) => node.createSystem({ log, runtime: { ...node.runtime, isProduction: true } }))
-  const { system, disk } = await world.during(world.boot('a'))
-
-  replicaGroup(system, 'chosen', list, { inMemory: true })
-  replicaGroup(system, 'stored', list, { disk })
-  t.deepEqual(logs, [])
-  replicaGroup(system, 'forgotten', list)
-  t.regex(logs.join(), /"forgotten" is only in memory/)
-})
-
 test('a node with another strategy refuses requests with both names, and the others serve', async (t) => {
   const site = await started('abc', { optionsOf: (name) => (name === 'c' ? { strategy: new Asynchronous() } : {}) })
 

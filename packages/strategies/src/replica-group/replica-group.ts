@@ -48,7 +48,7 @@ export function replicaGroup<O, R, Q = void, A = never>(
  * Replicates a state machine.
  *
  * ```ts
- * const board = replicaGroup(system, 'board', leaderboard, { strategy: new PrimaryBackup() })
+ * const board = replicaGroup(system, 'board', leaderboard, { strategy: new PrimaryBackup(), disk })
  * await board.ask('write', { player: 'ada', points: 30 })
  * ```
  * @param name the same on all nodes: 1 to 32 letters, digits, `_` and `-`
@@ -68,17 +68,12 @@ export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   checkSystem('replicaGroup', system)
   const named = isReplicated(rest[0]) ? [nameOf(rest[0]), ...rest] : rest
   const [name, code, options = {}] = named as [string, Code, AnyOptions?]
-  const settings = settingsOf(name, () => programOf(system, name, code, options), options, system.address === '')
   if (internalsOf(system).isOutsider) {
     const expected =
       'a node that listens, so give its transport a port; for a client, register the ref of the group on a node, and expose it'
     throw new InvalidOptionError('replicaGroup', 'system', expected, system.name)
   }
-  const isInMemory = settings.holdsCopies && settings.disk === null
-  if (isInMemory && options.inMemory !== true && internalsOf(system).runtime.isProduction === true)
-    system.log.warn(
-      `replica group "${name}" is only in memory, and loses its state when all nodes stop; pass { disk: nodeDisk(folder) }, or { inMemory: true }`,
-    )
+  const settings = settingsOf(system, name, () => programOf(system, name, code, options), options)
   const warning = restartWarningOf(settings)
   if (warning !== null) system.log.warn(warning)
   return joinOnce(system, `replica group ${name}`, () => join(system, settings))

@@ -1,6 +1,7 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol, type Ref } from '@troupe/core'
 import { builtIn } from '@troupe/core/hooks/internal'
 import { checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { needingStorage } from '../durability.ts'
 import { answerLater } from '../relay.ts'
 import type { Guarantee } from './guarantee.ts'
 import { type EntryStorage, KeptEntries, unlessEntriesAreWrong } from './kept-entries.ts'
@@ -211,13 +212,15 @@ export type RegisterStorage = EntryStorage<RegisterEntry>
 export interface RegisterReplicaOptions {
   /** The permanent id of this copy, across restarts and moves. Default: the address and path of the actor. */
   readonly id?: string
-  /** Default: memory only. A restart then counts as the loss of a replica. */
+  /** `diskEntries(nodeDisk(folder), id)`. Without it or `inMemory`, `spawn` throws, except on virtual time. */
   readonly storage?: RegisterStorage
+  /** Keeps the entries in memory on purpose. A restart then counts as the loss of a replica. Default false. */
+  readonly inMemory?: boolean
 }
 
 /** Creates a replica with one copy of all registers. It keeps an entry for each key ever written, even deleted ones. */
 export function registerReplica(options: RegisterReplicaOptions = {}): Actor<RegisterReplica> {
-  checkOptions('registerReplica', options, { id: is.string, storage: is.object })
+  checkOptions('registerReplica', options, { id: is.string, storage: is.object, inMemory: is.boolean })
   const definition = actor(
     RegisterReplica,
     (ctx) => {
@@ -238,7 +241,7 @@ export function registerReplica(options: RegisterReplicaOptions = {}): Actor<Reg
     },
     { supervise: options.storage === undefined ? alwaysResume : unlessEntriesAreWrong },
   )
-  return builtIn(definition)
+  return needingStorage(builtIn(definition), 'registerReplica', options, 'diskEntries(nodeDisk(folder), id)')
 }
 
 /** Rejects malformed stamps. An entry with a stamp like NaN could never be replaced. */

@@ -20,6 +20,7 @@ export function simulatedRuntime(loop: EventLoop, process: Process, random: Rand
     scheduler: new SimulatedScheduler(loop, process),
     random: random.stream('random'),
     ids: nanoidFrom(random.stream('ids')),
+    isVirtual: true,
     ...(explores ? { dispatch: randomDispatch(random.stream('dispatch')) } : {}),
   }
 }

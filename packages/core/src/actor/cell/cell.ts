@@ -502,6 +502,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   spawn(actor: AnyActor, options: AnySpawnOptions): Cell {
     if (this.state >= RESTARTING && this.ending?.isFinishing !== true)
       throw new SystemStoppedError(this.path, `spawn the child "${options.name ?? actor.id}"`)
+    actor.checkRuntime?.(this.host.runtime)
     const { ownLife } = this
     ownLife.children ??= new Children()
     const { children } = ownLife

@@ -42,7 +42,7 @@ slowTest('a Raft member does not wait behind a burst to many actors (liveness)',
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
   const machine = () => ({ apply: () => 0, read: () => 0, snapshot: () => 0, restore() {} })
-  const member = system.spawn(raft(raftGroup('group'), machine, { id: 'a', members: ['a'] }))
+  const member = system.spawn(raft(raftGroup('group'), machine, { id: 'a', members: ['a'], inMemory: true }))
   await member.ask('status')
   t.true((await duringBurst(system, () => member.ask('status'))) < WORKERS)
 })

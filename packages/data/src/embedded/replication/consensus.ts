@@ -73,7 +73,7 @@ export class Consensus implements Replication {
       ...(founders[0] !== undefined && { firstLeader: founders[0] }),
       reads: this.#reads,
       ...(this.#snapshotEvery !== undefined && { snapshotEvery: this.#snapshotEvery }),
-      ...(storage !== null && { storage }),
+      ...(storage === null ? { inMemory: true } : { storage }),
       onEvent: (event) => {
         if (event.type === 'leader-changed') onLeader?.(event.leader)
         if (event.type === 'results-differ') onDifference?.(event.member)

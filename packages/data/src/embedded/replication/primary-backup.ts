@@ -110,7 +110,7 @@ class ArbitratedReplication implements Replication {
     return raft(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), machine, {
       id,
       members: founders,
-      ...(storage !== null && { storage }),
+      ...(storage === null ? { inMemory: true } : { storage }),
       arbiter: { views, acks: this.#acks },
       onEvent: (event) => {
         if (event.type === 'leader-changed') onLeader?.(event.leader)

@@ -1,5 +1,6 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal'
+import { needingStorage } from '../../durability.ts'
 import { answerLater } from '../../relay.ts'
 import { type EntryStorage, KeptEntries, unlessEntriesAreWrong } from '../../replication/kept-entries.ts'
 import { compareStamps } from '../../replication/register-entry.ts'
@@ -48,14 +49,16 @@ export type AcceptorStorage = EntryStorage<AcceptorEntry>
 export interface PaxosAcceptorOptions {
   /** The permanent id of this acceptor, across restarts and moves. Default: the address and path of the actor. */
   readonly id?: string
-  /** Default: memory only. After a restart, such an acceptor must not return, not even under a new id. */
+  /** `diskEntries(nodeDisk(folder), id)`. Without it or `inMemory`, `spawn` throws, except on virtual time. */
   readonly storage?: AcceptorStorage
+  /** Keeps the entries in memory on purpose. After a restart, such an acceptor must not return, not even under a new id. Default false. */
+  readonly inMemory?: boolean
 }
 
 /** Creates an acceptor. It keeps one entry for each key that was ever changed, including deleted ones. */
 export function paxosAcceptor(options: PaxosAcceptorOptions = {}): Actor<PaxosAcceptor> {
-  checkOptions('paxosAcceptor', options, { id: is.string, storage: is.object })
-  return actor(
+  checkOptions('paxosAcceptor', options, { id: is.string, storage: is.object, inMemory: is.boolean })
+  const definition = actor(
     PaxosAcceptor,
     (ctx) => {
       const replica = options.id ?? `${ctx.self.address}${ctx.self.path}`
@@ -89,6 +92,7 @@ export function paxosAcceptor(options: PaxosAcceptorOptions = {}): Actor<PaxosAc
     },
     { supervise: options.storage === undefined ? alwaysResume : unlessEntriesAreWrong },
   )
+  return needingStorage(definition, 'paxosAcceptor', options, 'diskEntries(nodeDisk(folder), id)')
 }
 
 /** Rejects malformed ballots. After a promise for one like NaN, any other ballot would be accepted. */

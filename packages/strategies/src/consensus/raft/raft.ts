@@ -1,6 +1,7 @@
 import { type Actor, actor, InvalidOptionError, oneForOne, type Protocol, type Ref, TroupeError } from '@troupe/core'
 import { urgent } from '@troupe/core/hooks/internal'
 import { DataCodec, defined, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import { needingStorage } from '../../durability.ts'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import type { AcknowledgementRule } from './acknowledgements.ts'
@@ -72,8 +73,10 @@ export interface RaftOptions {
   readonly isNewId?: boolean
   /** With `isNewId`: the one of `members` that starts the first election. The same on all. Default: the first in sorted order. */
   readonly firstLeader?: string
-  /** Default: in memory, which is lost with the process and suits tests only. */
+  /** `diskRaftStorage(nodeDisk(folder), name)`. Without it or `inMemory`, `spawn` throws, except on virtual time. */
   readonly storage?: RaftStorage
+  /** Keeps the log and the state in memory on purpose. They are lost with the process. Default false. */
+  readonly inMemory?: boolean
   /**
    * How long a member waits for its leader, in ms: drawn from this range each time. If the leader's connections close, the
    * election starts 0.2 s earlier, because two heartbeats count as `least`. There is no early election if the group has an
@@ -215,6 +218,7 @@ export function raftMember(
       isNewId: is.boolean,
       firstLeader: is.string,
       storage: is.object,
+      inMemory: is.boolean,
       electionMs: isRange,
       heartbeatMs: is.number(1),
       restAfterMs: is.number(0, Infinity),
@@ -268,7 +272,7 @@ export function raftMember(
     },
     { stashCapacity: 10_000, supervise: unlessStorageIsWrong },
   )
-  return urgent(member)
+  return needingStorage(urgent(member), 'raft', options, 'diskRaftStorage(nodeDisk(folder), name)')
 }
 
 /**

@@ -173,7 +173,7 @@ test.serial('a member goes on when a row cannot be encoded [real time]', async (
     const made = table()
     return { ...made, rows: () => (made.query('size') === 0 ? [] : [() => {}]) }
   }
-  const member = system.spawn(raft(Rows, broken, { id: 'a', members: ['a'], snapshotEvery: 2 }))
+  const member = system.spawn(raft(Rows, broken, { id: 'a', members: ['a'], inMemory: true, snapshotEvery: 2 }))
 
   for (let i = 1; i < 10; i++) t.is(await member.ask('write', [[`${i}`, i]], { timeoutMs: 60_000 }), i)
 
@@ -195,7 +195,7 @@ test.serial(
       }
       return { ...made, apply }
     }
-    system.spawn(raft(Rows, full, { id: 'a', members: ['a'] }))
+    system.spawn(raft(Rows, full, { id: 'a', members: ['a'], inMemory: true }))
     const client = system.spawn(raftClient(Rows))
 
     t.is(await client.ask('write', [['a', 1]]), 1)
@@ -306,7 +306,7 @@ slowTest('a member compacts its log by size, when large operations replace a sma
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
-  const member = system.spawn(raft(Rows, table, { id: 'a', members: ['a'] }))
+  const member = system.spawn(raft(Rows, table, { id: 'a', members: ['a'], inMemory: true }))
   // Many small entries first: their average size says nothing about the next ones.
   await Promise.all(Array.from({ length: 1_000 }, (_, i) => member.ask('write', [['small', i]])))
   const value = new Uint8Array(MIB)

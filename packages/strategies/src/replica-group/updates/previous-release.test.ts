@@ -8,7 +8,7 @@ import { previousRelease } from '../../testing/virtual-nodes.ts'
 const RELEASES = { old: await previousRelease(), new: { createSystem, query, replicaGroup, replicated } }
 
 /** Three nodes with disks, which start with 0.5.0. @param options those of the group on nodes of this release */
-async function mixedSite(options = {}, actorOf = null) {
+async function mixedSite(options = {}, actorOf = null, hadDisks = true) {
   const world = new World({ seed: 1 })
   const nodes = {}
   const logs = []
@@ -31,7 +31,8 @@ async function mixedSite(options = {}, actorOf = null) {
         log,
       })
       const code = actorOf?.(troupe, name) ?? counter
-      nodes[name] = { system, group: troupe.replicaGroup(system, 'counter', code, { disk, ...(isNew && options) }) }
+      const own = isNew ? { disk, ...options } : { ...(hadDisks && { disk }) }
+      nodes[name] = { system, group: troupe.replicaGroup(system, 'counter', code, own) }
     })
   await world.start()
   await world.advance(4_000)
@@ -69,6 +70,20 @@ for (const order of ['abc', 'bca', 'cab'])
 
     t.deepEqual(site.logs, [])
   })
+
+test('a group that 0.5.0 keeps in memory moves to disks, back to memory and to disks again, with all writes', async (t) => {
+  const site = await mixedSite({}, null, false)
+  let count = 0
+  for (const version of ['new', 'old', 'new'])
+    for (const name of 'abc') {
+      await site.deploy(name, version)
+      t.is(await site.write(name), ++count)
+    }
+  for (const name of 'abc') site.world.crash(name)
+  await site.world.during(Promise.all([...'abc'].map((name) => site.world.boot(name, 'new'))))
+
+  t.is(await site.write('a'), ++count)
+})
 
 test('the version of a group waits for its last node of 0.5.0, which then cannot return', async (t) => {
   const site = await mixedSite({ version: 2, migrate: ({ count }) => ({ count: count + 100 }) })

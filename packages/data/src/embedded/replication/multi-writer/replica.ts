@@ -200,7 +200,7 @@ function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWrite
     members: [id],
     isNewId: true,
     maxOperationBytes,
-    ...(storage !== null && { storage }),
+    ...(storage === null ? { inMemory: true } : { storage }),
   })
 }
 
