@@ -129,8 +129,7 @@ export function contextOf(cell: Cell): Context<AnyProtocol> {
 
   /** Applies a call to the current message, or after an await to that of the handler that returns `result`. */
   const answer = <R>(name: string, result: R, apply: (queued: QueuedMessage) => void): R => {
-    if (isAfterAwait())
-      return late.add(name, result, cell.turns, cell.pending.size + life.tasks + life.pipes === 1, apply)
+    if (isAfterAwait()) return late.add(name, result, cell.turns, apply)
     apply(cell.at ?? NO_MESSAGE)
     return result
   }

@@ -959,7 +959,7 @@ function subjectOf(gate: Gate): Actor<Subject> {
       },
       refuseLater: async () => {
         await null
-        context.replyError(boom())
+        return context.replyError(boom())
       },
       refuseDeferred: () => context.reply<void>().reject(forClients(boom())),
       refuseBusy: () => {

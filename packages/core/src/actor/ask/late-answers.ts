@@ -1,6 +1,6 @@
 // Both runtimes use this file.
 import { NoMessageError } from '../../errors.ts'
-import { type Deferred, Forwarded, StandsForAnswer } from '../protocol.ts'
+import { type Deferred, StandsForAnswer } from '../protocol.ts'
 import type { Origin } from './origin.ts'
 
 /** The message of a handler that has ended. */
@@ -18,18 +18,7 @@ interface Call<M> {
   readonly number: number
   /** No handler with a later turn can have made it. */
   readonly turn: number
-  /** Whether it is known to come from the only pending handler. */
-  readonly hasOneCandidate: boolean
   readonly apply: (message: M) => void
-}
-
-/** The result of a handler that may have made an open call, and forgotten to return it. */
-interface HeldAnswer {
-  readonly origin: Origin
-  readonly value: unknown
-  readonly turn: number
-  /** The number of the latest call before the handler ended. */
-  readonly lastCall: number
 }
 
 /**
@@ -43,13 +32,11 @@ export class LateAnswers<M extends EndedMessage> {
   readonly #onUnreturned: (error: Error) => void
   /** By their results, the oldest first. */
   readonly #open = new Map<unknown, Call<M>>()
-  /** The same for deferred replies. A handler may keep one for long, and it refuses nothing, so it holds up no answer. */
-  readonly #replies = new Map<unknown, Call<M>>()
-  /** In the order in which their handlers have ended. */
-  readonly #held = new Set<HeldAnswer>()
+  /** A value waits for no deferred reply: a handler may keep one for long, and it refuses nothing. */
+  readonly #values = new HeldAnswers()
+  /** `undefined` waits for all calls, because a forgotten reply would pass for an acknowledgement. */
+  readonly #acknowledgements = new HeldAnswers()
   #calls = 0
-  /** The turn of the latest call. */
-  #latestTurn = 0
 
   constructor(owner: { readonly path: string }, onUnreturned: (error: Error) => void) {
     this.#owner = owner
@@ -57,18 +44,18 @@ export class LateAnswers<M extends EndedMessage> {
   }
 
   get hasReplies(): boolean {
-    return this.#replies.size > 0
+    return this.#open.values().some(({ name }) => name === 'reply')
   }
 
   /**
    * @param result what the handler has to return
    * @param turn that of the latest handler, or a later one
-   * @param hasOneCandidate whether it is known to come from the only pending handler
    */
-  add<R>(name: string, result: R, turn: number, hasOneCandidate: boolean, apply: (message: M) => void): R {
-    const calls = name === 'reply' ? this.#replies : this.#open
-    if (calls === this.#open) this.#latestTurn = turn
-    calls.set(result, { name, number: ++this.#calls, turn, hasOneCandidate, apply })
+  add<R>(name: string, result: R, turn: number, apply: (message: M) => void): R {
+    const call = { name, number: ++this.#calls, turn, apply }
+    this.#open.set(result, call)
+    this.#acknowledgements.waitFor(call)
+    if (name !== 'reply') this.#values.waitFor(call)
     return result
   }
 
@@ -76,68 +63,48 @@ export class LateAnswers<M extends EndedMessage> {
   disown(result: unknown): void {
     const call = this.#open.get(result)
     if (call === undefined) return
-    this.#open.delete(result)
-    this.#replies.set(result, call)
-    this.#failHeld(call)
+    this.#end(call, this.#errorOf(call))
     this.#release()
   }
 
-  /** Applies the calls of a handler that has returned `value`. Takes `message.origin`, unless `value` is its answer now. */
+  /** Applies the call whose result a handler has returned. Takes `message.origin`, unless `value` is its answer now. */
   returned(message: M, value: unknown): void {
-    if (applyCall(this.#replies, value, message) || applyCall(this.#open, value, message)) return
-    // A handler without a result need not return the call, if no other work was pending.
-    if (value === undefined || value === Forwarded.instance) {
-      for (const [result, call] of this.#open) {
-        if (call.hasOneCandidate && call.turn >= message.turn) applyCall(this.#open, result, message)
-      }
-      // A forgotten reply would pass for an acknowledgement. It is not applied, because a callback may have put another's value in it.
-      for (const call of this.#replies.values()) {
-        if (call.name !== 'reply' || !call.hasOneCandidate || call.turn < message.turn) continue
-        message.origin?.fail(this.#errorOf(call), 'handler')
-        message.origin = null
-      }
+    const call = this.#open.get(value)
+    if (call === undefined) {
+      const held = value === undefined ? this.#acknowledgements : this.#values
+      return void held.take(message, value, this.#calls)
     }
-    const { origin, turn } = message
-    if (origin === null || this.#open.size === 0 || this.#latestTurn < turn) return
-    this.#held.add({ origin, value, turn, lastCall: this.#calls })
-    message.origin = null
+    this.#open.delete(value)
+    this.#end(call, null)
+    call.apply(message)
   }
 
   /** Call it after each handler. Ends the calls that no pending handler can return, and the wait of the answers behind them. */
   sweep(oldestPendingTurn: number): void {
-    for (const calls of [this.#replies, this.#open]) {
-      for (const [result, call] of calls) {
-        if (call.turn >= oldestPendingTurn) break
-        calls.delete(result)
-        this.#onUnreturned(this.#errorOf(call))
-        if (calls === this.#open) this.#failHeld(call)
-      }
+    for (const [result, call] of this.#open) {
+      if (call.turn >= oldestPendingTurn) break
+      const error = this.#errorOf(call)
+      this.#open.delete(result)
+      this.#onUnreturned(error)
+      this.#end(call, error)
     }
     this.#release()
   }
 
   /** The incarnation has ended. */
   abandon(): void {
-    for (const { origin } of this.#held) origin.abandoned('stopped')
-    this.#held.clear()
+    this.#values.abandon()
+    this.#acknowledgements.abandon()
+  }
+
+  #end(call: Call<M>, error: Error | null): void {
+    this.#values.end(call, error)
+    this.#acknowledgements.end(call, error)
   }
 
   #release(): void {
-    const [oldest] = this.#open.values()
-    for (const held of this.#held) {
-      if (oldest !== undefined && held.lastCall >= oldest.number) return
-      this.#held.delete(held)
-      answerWith(held.origin, held.value, this.#owner)
-    }
-  }
-
-  /** Fails the requests that a call may have been meant for. */
-  #failHeld(call: Call<M>): void {
-    for (const held of this.#held) {
-      if (held.turn > call.turn || held.lastCall < call.number) continue
-      this.#held.delete(held)
-      held.origin.fail(this.#errorOf(call), 'handler')
-    }
+    this.#values.release(this.#owner)
+    this.#acknowledgements.release(this.#owner)
   }
 
   #errorOf({ name }: Call<M>): Error {
@@ -145,12 +112,60 @@ export class LateAnswers<M extends EndedMessage> {
   }
 }
 
-/** @returns false if `result` is not that of one of the calls */
-function applyCall<M>(calls: Map<unknown, Call<M>>, result: unknown, message: M): boolean {
-  const call = calls.get(result)
-  calls.delete(result)
-  call?.apply(message)
-  return call !== undefined
+/** The result of a handler that may have made an open call, and forgotten to return it. */
+interface HeldAnswer {
+  readonly origin: Origin
+  readonly value: unknown
+  readonly turn: number
+  /** The number of the latest call before the handler ended. */
+  readonly lastCall: number
+}
+
+/** Answers that wait until other handlers have returned some calls. */
+class HeldAnswers {
+  /** The oldest first. */
+  readonly #calls = new Set<Call<never>>()
+  /** In the order in which their handlers have ended. */
+  readonly #held = new Set<HeldAnswer>()
+  /** The turn of the latest call. */
+  #latestTurn = 0
+
+  waitFor(call: Call<never>): void {
+    this.#calls.add(call)
+    this.#latestTurn = call.turn
+  }
+
+  /** Takes `message.origin` if its handler may have made one of the calls. */
+  take(message: EndedMessage, value: unknown, lastCall: number): void {
+    const { origin, turn } = message
+    if (origin === null || this.#calls.size === 0 || this.#latestTurn < turn) return
+    this.#held.add({ origin, value, turn, lastCall })
+    message.origin = null
+  }
+
+  /** @param error fails the requests that the call may have been meant for; null if a handler has returned it */
+  end(call: Call<never>, error: Error | null): void {
+    if (!this.#calls.delete(call) || error === null) return
+    for (const held of this.#held) {
+      if (held.turn > call.turn || held.lastCall < call.number) continue
+      this.#held.delete(held)
+      held.origin.fail(error, 'handler')
+    }
+  }
+
+  release(owner: { readonly path: string }): void {
+    for (const held of this.#held) {
+      const [oldest] = this.#calls
+      if (oldest !== undefined && held.lastCall >= oldest.number) return
+      this.#held.delete(held)
+      answerWith(held.origin, held.value, owner)
+    }
+  }
+
+  abandon(): void {
+    for (const { origin } of this.#held) origin.abandoned('stopped')
+    this.#held.clear()
+  }
 }
 
 /** Answers a request with its handler's result. The deferred reply or the refusal of another request would pass for a value. */

@@ -161,6 +161,28 @@ test('a forward or a stash in a callback of an earlier request never takes that 
   }
 })
 
+test('a callback of an earlier request never answers for the first call of a handler that is not async (law 29)', async (t) => {
+  const echo = actor('echo', () => ({ get: () => 'echo' }))
+  const calls = [
+    (ctx) => ctx.forward(ctx.spawn(echo)),
+    (ctx) => ctx.stash(),
+    (ctx) => ctx.replyError(new Error('no')),
+    (ctx) => ctx.reply().resolve('foreign'),
+  ]
+  for (const [call, result] of calls.flatMap((call) => ['own', undefined].map((result) => [call, result]))) {
+    const { runtime, system } = await world()
+    const setup = (ctx) => ({
+      leave: () => void timePasses(runtime, 10).then(() => call(ctx)),
+      get: () => timePasses(runtime, 20).then(() => result),
+    })
+    const ref = system.spawn(actor('desk', setup))
+    ref.tell('leave')
+    const end = endOf(ref.ask('get', undefined, { timeoutMs: 50 }))
+    await runtime.advance(100)
+    t.true([result, 'failed: NO_MESSAGE'].includes(await end), `${call}: ${await end}`)
+  }
+})
+
 test('the callback of a shared connection refuses the request that waits for it, also without returning that', async (t) => {
   const { runtime, system } = await world()
   const setup = (ctx) => {
@@ -200,7 +222,7 @@ nodeTest('an abort reaches a ctx.ask after an await, also with interleave and be
   t.deepEqual(printed, [2, 4])
 })
 
-test('the only pending handler need not return its forward, if it has no result', async (t) => {
+test('the only pending handler need not return its forward on a node, and fails in a page', async (t) => {
   const { runtime, system } = await world()
   const echo = system.spawn(actor('echo', () => ({ say: (text) => text })))
   const setup = (ctx) => ({
@@ -209,9 +231,23 @@ test('the only pending handler need not return its forward, if it has no result'
       ctx.forward(echo)
     },
   })
-  const answer = system.spawn(actor('front', setup)).ask('say', 'hello')
+  const end = endOf(system.spawn(actor('front', setup)).ask('say', 'hello'))
   await runtime.settle()
-  t.is(await answer, 'hello')
+  t.is(await end, isPage() ? 'failed: NO_MESSAGE' : 'hello')
+})
+
+nodeTest('the only pending handler need not return its refusal, if it has no result', async (t) => {
+  const { runtime, system } = await world()
+  const setup = (ctx) => ({
+    async check(key) {
+      await null
+      if (key === 'old') ctx.replyError(new Error('revoked'))
+    },
+  })
+  const ref = system.spawn(actor('gate', setup))
+  const ends = Promise.all(['old', 'new'].map((key) => endOf(ref.ask('check', key))))
+  await runtime.settle()
+  t.deepEqual(await ends, ['failed: revoked', undefined])
 })
 
 test('a handler that defers its reply after an await, and returns nothing, does not acknowledge its request', async (t) => {
@@ -226,6 +262,28 @@ test('a handler that defers its reply after an await, and returns nothing, does 
   const end = endOf(system.spawn(actor('store', setup)).ask('save'))
   await runtime.advance(100)
   t.is(await end, 'failed: NO_MESSAGE')
+})
+
+test('a reply that no handler returns acknowledges no request beside interleaved handlers (law 29)', async (t) => {
+  for (const forgetful of ['a', 'b']) {
+    const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
+      if (name === forgetful) ctx.reply()
+      await timePasses(runtime, 20)
+      return name === forgetful ? undefined : name
+    })
+    t.deepEqual(ends, forgetful === 'a' ? ['failed: NO_MESSAGE', 'b'] : ['a', 'failed: NO_MESSAGE'])
+  }
+})
+
+test('a handler without a result is acknowledged once another handler has returned its reply (law 29)', async (t) => {
+  const { ends } = await twoAtOnce(async (ctx, name, runtime) => {
+    if (name === 'a') return
+    const reply = ctx.reply()
+    await timePasses(runtime, 30)
+    reply.resolve(name)
+    return reply
+  })
+  t.deepEqual(ends, [undefined, 'b'])
 })
 
 nodeTest('a forward after an await keeps its order with the further messages of its handler (law 1)', async (t) => {
@@ -245,7 +303,7 @@ nodeTest('a forward after an await keeps its order with the further messages of 
   t.deepEqual(log, ['add', 'commit'])
 })
 
-test('a reply that its handler never returns costs no other request its answer (law 29)', async (t) => {
+test('a reply that its handler never returns costs no other request its value (law 29)', async (t) => {
   const { ends } = await twoAtOnce((ctx, name) => {
     if (name === 'a') return name
     ctx.reply()

@@ -298,11 +298,13 @@ export class Incarnation implements Context<AnyProtocol> {
 
   replyError(error: unknown): Forwarded {
     this.check('replyError')
-    return this.answer('replyError', (message) => {
+    const refusal = this.answer('replyError', (message) => {
       markHandledBy(this.#cell, message.origin)
       if (message.origin !== null) refuse(message.origin, asDeclined(error, isBuiltIn(this.#cell)))
       message.origin = null
     })
+    if (this.isAfterAwait && this.isOnlyWork) this.#cell.pendingOwn!.refusal ??= refusal
+    return refusal
   }
 
   forward(to: AnyRef, name?: string, payload?: unknown): Forwarded {
@@ -327,14 +329,15 @@ export class Incarnation implements Context<AnyProtocol> {
     return cell.dispatcher.running !== cell && (workOf(cell)?.kind ?? 'task') === 'task'
   }
 
-  /** Whether the running code is that of the only pending handler. */
-  protected get isOnlyHandler(): boolean {
-    return countPending(this.#cell) === 1 && !this.isStray && !this.mayBeOtherWork
-  }
-
-  /** The same for a handler that the mailbox waits for. */
+  /**
+   * Whether the running code is known to be that of the handler that the mailbox waits for, and no other one is pending. Any callback
+   * looks like a handler that is not followed.
+   */
   protected get isOnlyWork(): boolean {
-    return this.#cell.pendingOwn !== null && this.isOnlyHandler
+    const cell = this.#cell
+    const turn = cell.pendingOwn
+    if (turn === null || !(turn.isFollowed || isBuiltIn(cell))) return false
+    return countPending(cell) === 1 && !this.isStray
   }
 
   /** Whether a pipe could pass for a handler that is not followed. Built-in actors keep their requests apart themselves. */
@@ -355,7 +358,7 @@ export class Incarnation implements Context<AnyProtocol> {
     const late = this.own.ownLateAnswers
     // Code without a handler may still be a callback that one awaits, as that of a shared connection. That handler then ends immediately.
     if (this.isStray) cell.host.runtime.scheduler.yield(() => late.disown(result))
-    return late.add(name, result, cell.dispatcher.turn, this.isOnlyHandler, apply)
+    return late.add(name, result, cell.dispatcher.turn, apply)
   }
 
   register(protocol: Protocol<AnyProtocol>): void {

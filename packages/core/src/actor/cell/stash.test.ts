@@ -84,8 +84,8 @@ test('the stash keeps the order of every sender, wherever its messages wait', as
           return {
             enter: async (n) => {
               await beat
-              if (shut) context.stash()
-              else entered.push(n)
+              if (shut) return context.stash()
+              entered.push(n)
             },
             open: () => {
               shut = false

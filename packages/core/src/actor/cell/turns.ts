@@ -7,6 +7,7 @@ import { answerWith } from '../ask/late-answers.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
 import { type Head, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
+import type { Forwarded } from '../protocol.ts'
 import { type Message, sweepLateAnswers } from './answering.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
@@ -125,6 +126,8 @@ export class PendingTurn implements PendingHandler {
   number: number = NO_TURN
   /** Whether its code has a `Work`. */
   isFollowed = false
+  /** The result of its own `ctx.replyError` after an await. It counts as returned if the handler returns nothing. */
+  refusal: Forwarded | undefined = undefined
   /** When its ask was first seen to have expired; null before that. Infinity once this has failed the actor. */
   overMs: number | null = null
 
@@ -166,9 +169,10 @@ export class PendingTurn implements PendingHandler {
     return waiting?.busy === true && waiting.turn === this
   }
 
-  #resolved(value: unknown): void {
+  #resolved(returned: unknown): void {
     const cell = this.#cell
     const { head, payload } = this
+    const value = returned === undefined ? this.refusal : returned
     if (cell.dispatcher.lanes.timesContinuations === true)
       cell.dispatcher.lanes.continued(cell.kind, nameOf(head ?? ''), this.sinceMs)
     if (this.#end()) turnResolved(cell, { head, payload, origin: cell.takeOrigin(), turn: this.number }, value)
@@ -192,6 +196,7 @@ export class PendingTurn implements PendingHandler {
     cell.ownWaiting.busy = false
     this.head = null
     this.payload = undefined
+    this.refusal = undefined
     if (cell.state !== RUNNING) lifecycle.turnEnded(cell)
     return true
   }

@@ -20,7 +20,10 @@ export interface Work {
 
 const running = /* @__PURE__ */ new ContextValue<Work>()
 
-/** The pending handler or task that the running code belongs to, after an await; null for any other code. */
+/**
+ * The pending handler or task that the running code belongs to, after an await; null for any other code. While a handler is pending
+ * that is not followed, all unknown code counts as part of it. That guess may select a deadline, but never an answer.
+ */
 export function workOf(cell: Cell): Work | null {
   const work = running.value
   if (work?.cell === cell) return work.kind === 'ended' ? null : work
