@@ -332,6 +332,22 @@ test('bufferMessages and bufferBytes limit the messages that wait for a host; fu
   await cluster.world.stop()
 })
 
+test('asks that fill the buffer of a singleton cost no accepted tell (law 28)', async (t) => {
+  const cluster = new Cluster()
+  const limits = { role: 'desk', bufferMessages: 3, bufferBytes: 1_000 }
+  const a = await cluster.add(limits)
+  a.desk.ask('put', 'x'.repeat(990), { timeoutMs: 10 }).catch(() => {})
+  await cluster.world.time.advance(100)
+  t.true(a.desk.tell('put', 'y'.repeat(100)))
+
+  await cluster.add(limits, {
+    membership: { roles: ['desk'], probePeriodMs: 100, stableAfterMs: 300, aloneAfterMs: 100 },
+  })
+  await cluster.where(a)
+  t.deepEqual(cluster.got, ['y'.repeat(100)])
+  await cluster.world.stop()
+})
+
 slowTest('a burst to a singleton arrives whole, before its first start and through a handover (law 28)', async (t) => {
   const cluster = new Cluster()
   const [a, , c] = await cluster.three()

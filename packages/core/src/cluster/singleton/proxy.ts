@@ -126,23 +126,40 @@ function sizeOf({ cbor }: SingletonBuffer, name: string, payload: unknown): numb
  */
 export function singletonProxy(route: SingletonRoute, buffer: SingletonBuffer): Actor<SingletonProxy> {
   return actor(SingletonProxy, (context) => new Proxying(context, route, buffer), {
-    stashCapacity: Math.max(1, buffer.bufferMessages),
+    // The proxy keeps the limits itself.
+    stashCapacity: Number.MAX_SAFE_INTEGER,
   })
+}
+
+/** An amount of buffered messages. */
+class Usage {
+  messages = 0
+  bytes = 0
+
+  add(sizeBytes: number): void {
+    this.messages++
+    this.bytes += sizeBytes
+  }
+
+  hasRoom({ bufferMessages, bufferBytes }: SingletonBuffer, sizeBytes: number): boolean {
+    return this.messages < bufferMessages && this.bytes + sizeBytes <= bufferBytes
+  }
 }
 
 class Proxying {
   readonly #context: Context<SingletonProxy>
   readonly #route: SingletonRoute
   readonly #buffer: SingletonBuffer
-  #buffered = 0
-  #bufferedBytes = 0
+  #buffered = new Usage()
+  /** The tells among them. Their senders were told that they have room, so asks must not take it. */
+  #told = new Usage()
 
   constructor(context: Context<SingletonProxy>, route: SingletonRoute, buffer: SingletonBuffer) {
     this.#context = context
     this.#route = route
     this.#buffer = buffer
     context.onStop(() => {
-      if (this.#buffered > 0)
+      if (this.#buffered.messages > 0)
         context.log.warn(`singleton "${buffer.name}" has no host, so its buffered messages are dead letters`)
     })
   }
@@ -153,7 +170,7 @@ class Proxying {
 
   unhandled(name: string, payload: unknown): Forwarded | undefined {
     // Send buffered messages first: the route may be back before "$flushed" is handled.
-    if (this.#route.target === null || this.#buffered > 0) return this.#keep(name, payload)
+    if (this.#route.target === null || this.#buffered.messages > 0) return this.#keep(name, payload)
     return this.#forward(this.#route.target, name, payload)
   }
 
@@ -167,17 +184,18 @@ class Proxying {
   }
 
   #keep(name: string, payload: unknown): Forwarded | undefined {
-    const { bufferMessages, bufferBytes } = this.#buffer
     let sizeBytes = 0
     try {
       sizeBytes = sizeOf(this.#buffer, name, payload)
     } catch (error) {
       return this.#refuse('not-serializable', name, payload, error)
     }
-    if (this.#buffered >= bufferMessages || this.#bufferedBytes + sizeBytes > bufferBytes)
+    const isTell = this.#context.remainingMs === null
+    const counted = isTell ? this.#told : this.#buffered
+    if (!counted.hasRoom(this.#buffer, sizeBytes))
       return this.#refuse('mailbox-full', name, payload, new SingletonBufferFullError(this.#buffer.name))
-    this.#buffered++
-    this.#bufferedBytes += sizeBytes
+    this.#buffered.add(sizeBytes)
+    if (isTell) this.#told.add(sizeBytes)
     explainTimeout(this.#context, () => this.#whyNoHost())
     const kept = this.#context.stash()
     this.#release()
@@ -190,9 +208,9 @@ class Proxying {
   }
 
   #release(): void {
-    if (this.#route.target === null || this.#buffered === 0) return
-    this.#buffered = 0
-    this.#bufferedBytes = 0
+    if (this.#route.target === null || this.#buffered.messages === 0) return
+    this.#buffered = new Usage()
+    this.#told = new Usage()
     this.#context.unstash()
   }
 
