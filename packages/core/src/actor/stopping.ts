@@ -4,6 +4,7 @@ import { Cell } from './cell/cell.ts'
 import { endingsOf } from './cell/finishing.ts'
 import { afterQueued, drainAndStop, reserveTimeForRequests } from './cell/lifecycle.ts'
 import { LocalRef } from './cell/local-ref.ts'
+import type { Context } from './context.ts'
 import type { AnyRef } from './ref.ts'
 import { threadLoadOf } from './threading.ts'
 
@@ -53,8 +54,28 @@ const REQUESTS_CHECK_MS = 10
  */
 export async function finishRequests(self: AnyRef, isOpen: () => boolean): Promise<void> {
   const cell = (self as LocalRef<never>).target as Cell
-  while (stopsGracefully(self) && isOpen() && reserveTimeForRequests(cell) > 0)
-    await new Promise<void>((resolve) => void cell.host.timers.after(REQUESTS_CHECK_MS, resolve))
+  while (stopsGracefully(self) && isOpen() && reserveTimeForRequests(cell) > 0) await pause(cell, REQUESTS_CHECK_MS)
+}
+
+/**
+ * Like `ctx.sleep`, but a graceful stop does not end it. It is for the work that `finishRequests` waits for.
+ *
+ * @internal for the caches of `@troupe/strategies`
+ */
+export async function sleepThroughStop(
+  ctx: Pick<Context<never>, 'sleep'> & { readonly self: AnyRef },
+  delayMs: number,
+): Promise<void> {
+  try {
+    await ctx.sleep(delayMs)
+  } catch (error) {
+    if (!stopsGracefully(ctx.self)) throw error
+    await pause((ctx.self as LocalRef<never>).target as Cell, delayMs)
+  }
+}
+
+function pause({ host }: Cell, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void host.timers.after(delayMs, resolve))
 }
 
 const RETIRE_CHECK_MS = 50

@@ -75,7 +75,15 @@ export {
   TrackedTell,
   tryTell,
 } from '../actor/routing.ts'
-export { finishRequests, isStopping, mayBeDowned, retire, stopsGracefully, timeToStopMs } from '../actor/stopping.ts'
+export {
+  finishRequests,
+  isStopping,
+  mayBeDowned,
+  retire,
+  sleepThroughStop,
+  stopsGracefully,
+  timeToStopMs,
+} from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
 export { classTraitsOf } from '../codec/hidden-state.ts'
 export { Fifo } from '../mailbox/fifo.ts'

@@ -298,6 +298,18 @@ test('a stopping owner leaves no save behind that could overwrite the next owner
   t.deepEqual(rows(), all(3))
 })
 
+test('a graceful stop of a reader answers the gets that wait for a handover', async (t) => {
+  const { runtime, done, reader, source } = await stage(behind)
+  const front = await reader('front', {}, ['red'])
+  await front.write(2)
+  source.saveMs.red = 1_000
+  front.names.push('green')
+  const gets = Promise.all(KEYS.map((key) => front.ref.ask('get', key).catch((error) => error.message)))
+  await runtime.advance(200)
+  await done(front.system.stop())
+  t.deepEqual(await gets, all(2))
+})
+
 test('an owner keeps serving keys that it cannot save after a failover has claimed them', async (t) => {
   const { runtime, network, reader } = await stage(behind)
   const front = await reader('front')

@@ -1,4 +1,5 @@
 import { hash32 } from '@troupe/core'
+import { sleepThroughStop } from '@troupe/core/hooks/internal'
 import { isOverloaded, warnLimited } from '@troupe/core/internal'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
@@ -106,7 +107,7 @@ export class OwnerLoader {
       if (reply === null) continue
       if (reply === 'refused') {
         if (clock.now() >= patientUntilMs) throw (this.#owners.ranked(keys[0]!)[0] ?? owner).unreachable('get')
-        await this.#ctx.sleep(POLL_MS)
+        await sleepThroughStop(this.#ctx, POLL_MS)
         this.#owners.update()
       } else if ('keptBy' in reply) {
         const keeper = this.#owners.keeper(reply.keptBy)
