@@ -27,7 +27,7 @@ const tokens: ReadonlyMap<string, Protocol<Cache<number>>> = new Map(
 const rows = (): Map<string, number> => new Map()
 
 /** The database, from one node: each way takes up to 10 ms. */
-class Database {
+export class Database {
   readonly #node: SimulatedNode | SimulatedClient
   readonly #rows: Map<string, number>
 
@@ -97,7 +97,7 @@ interface Written {
 /**
  * A read that begins after a write was acknowledged, to any client, returns nothing older. Answers have a `version`.
  */
-const neverOlder: Checker = {
+export const neverOlder: Checker = {
   name: 'never older than acknowledged',
   check(history) {
     const written = new Map<string, Written>()

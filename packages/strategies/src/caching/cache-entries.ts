@@ -4,6 +4,7 @@ import type { CacheOptions } from './cache-options.ts'
 import type { Count } from './cache-protocol.ts'
 import type { Cached, StoreFor, ValueOptions } from './cached.ts'
 import { copyOf } from './copy.ts'
+import type { Invalidation } from './distributed/messages.ts'
 import { SLOTS, slotOf } from './distributed/slots.ts'
 import { CacheStoreError } from './errors.ts'
 import { tagsOf } from './ids.ts'
@@ -43,6 +44,8 @@ export class CacheEntries {
   /** How long expired values are kept. */
   readonly #keepMs: number
   readonly #startedAtMs: number
+  /** Whether entries may never expire: by default, or because this cache has made or read such an entry. */
+  #hasEndlessEntries: boolean
   #lastStampMs = 0
   /** For a store with wall time: the last time that was read, and when, by the monotonic clock. */
   #wallMs = 0
@@ -68,6 +71,7 @@ export class CacheEntries {
     this.#ttlJitter = ttlJitter
     this.#absentTtlMs = absentTtlMs
     this.#keepMs = Math.max(0, ...reads.map(({ keepMs }) => keepMs))
+    this.#hasEndlessEntries = ttlMs + this.#keepMs === Number.POSITIVE_INFINITY
     this.#startedAtMs = this.stamp()
     this.#tags = new TagTimes(this.#startedAtMs)
     const versions = store.sharedVersions
@@ -113,6 +117,7 @@ export class CacheEntries {
   entry(value: unknown, { ttlMs = this.#ttlMs, tags }: ValueOptions, storedAtMs: number): Cached {
     if (!(ttlMs >= Number.NEGATIVE_INFINITY)) throw new InvalidOptionError('cache value', 'ttlMs', 'a number', ttlMs)
     const lifeMs = value === undefined ? this.#absentTtlMs : ttlMs
+    if (lifeMs === Number.POSITIVE_INFINITY) this.#hasEndlessEntries = true
     const part = this.#ttlJitter === 0 ? 1 : 1 - (this.#ttlJitter * this.#ctx.random.below(2 ** 20)) / 2 ** 20
     return { value: this.copy(value), storedAtMs, freshUntilMs: this.now() + lifeMs * part, tags: tagsOf(tags) }
   }
@@ -188,12 +193,39 @@ export class CacheEntries {
         isCleared = false
       }
       if (persistent !== null) await this.#safely(key, () => persistent.beginSave(key, this.get(key)), failed)
-      if (!isCleared && this.#ttlMs === Number.POSITIVE_INFINITY) throw new CacheStoreError(key, this.store.name)
+      if (!isCleared && this.#hasEndlessEntries) throw new CacheStoreError(`"${key}" was not written`, this.store.name)
       return await save()
     } finally {
       shared?.saveMarks.end(key)
       persistent?.endSave(key)
     }
+  }
+
+  /**
+   * Runs a change that replaces or deletes some values. Only this process remembers a change that its store has missed.
+   *
+   * @returns rejects with a `CacheStoreError` if a crash could then leave a previous value forever
+   */
+  confirmed(changed: Invalidation, change: () => MaybeLater<void>): MaybeLater<void> {
+    if (!this.#isOnWall || !this.#hasEndlessEntries) return change()
+    const sinceMs = this.stamp()
+    return Promise.resolve(change()).then(async () => {
+      const isConfirmed = await (this.shared?.confirm(changed) ?? this.#confirmOwn(changed, sinceMs))
+      if (!isConfirmed) throw new CacheStoreError('the change may not outlast this process', this.store.name)
+    })
+  }
+
+  /** Tags need no check, because a new cache ignores all earlier entries with tags. */
+  async #confirmOwn({ keys = [], all = false }: Invalidation, sinceMs: number): Promise<boolean> {
+    if (all) return !this.#undone.isBefore('', sinceMs)
+    let isConfirmed = true
+    const failed = (): void => {
+      isConfirmed = false
+    }
+    // A store that cannot take a value may still delete the previous one.
+    for (const key of keys)
+      if (this.#undone.isBefore(key, sinceMs)) await this.#safely(key, () => this.store.delete(key), failed)
+    return isConfirmed
   }
 
   /** Whether this cache has invalidated a tag of the entry since a stamp. */
@@ -229,6 +261,7 @@ export class CacheEntries {
   #valid(key: string, found: unknown): Cached | undefined {
     const { freshUntilMs, storedAtMs, tags } = (found ?? {}) as Partial<Cached>
     if (typeof freshUntilMs !== 'number' || !Array.isArray(tags ?? [])) return undefined
+    if (freshUntilMs === Number.POSITIVE_INFINITY) this.#hasEndlessEntries = true
     // An invalidation would have no effect on it before that time.
     if (this.#isOnWall && storedAtMs! > Math.max(this.now(), this.#lastStampMs) + CLOCK_SKEW_MS) return undefined
     if (this.#droppedAtMs !== null && storedAtMs! <= this.#droppedAtMs[slotOf(key)]!) return undefined

@@ -62,7 +62,7 @@ function handlersOf(ctx: Context<CacheMessages>, local: LocalCache): Handlers<Ca
   local.finder.finishGetsAtStop()
   if (local.version !== undefined) localVersions.set(ctx.self, local.version)
   const invalidate = (invalidation: Invalidation): void | Deferred<void> => {
-    const done = local.invalidate(invalidation)
+    const done = local.invalidateConfirmed(invalidation)
     if (done instanceof Promise) return answerLater(ctx, done)
   }
   return {

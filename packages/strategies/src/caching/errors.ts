@@ -39,17 +39,17 @@ export class CacheWritesFullError extends TroupeError {
   }
 }
 
-/** The store could not delete the previous value of a key, which has no expiry. Nothing was saved. */
+/** The store could not delete previous values, which may have no expiry. */
 export class CacheStoreError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.CacheStoreError')
   override readonly name = 'CacheStoreError'
   readonly code = 'CACHE_STORE'
   override readonly retryable = true
 
-  constructor(key: string, store: string) {
+  constructor(outcome: string, store: string) {
     super(
-      `"${key}" was not written: the ${store} store failed, and might keep the previous value forever; ` +
-        'try again, or give the cache a ttlMs to write during outages',
+      `${outcome}: the ${store} store failed, and might keep a previous value forever; ` +
+        'try again, or give the cache a ttlMs, and no value an infinite one, to change values during outages',
     )
   }
 }

@@ -16,13 +16,14 @@ import { type Cached, NOT_KEPT, type StoreFor } from './cached.ts'
 import type { Invalidation } from './distributed/messages.ts'
 import { Lending } from './distributed/owner/lending.ts'
 import { type Poll, Polls } from './distributed/owner/polls.ts'
+import { CacheStoreError } from './errors.ts'
 import { Finder, strategiesOf } from './loading/finder.ts'
 import { Flight } from './loading/flight.ts'
 import { Gathering } from './loading/gathering.ts'
 import { LOAD_TIMEOUT_MS } from './loading/load-queue.ts'
 import type { LoadTimer } from './loading/loads.ts'
 import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
-import { type SaveFirst, Saves } from './saving/saves.ts'
+import { type SaveFirst, Saves, unknownOutcome } from './saving/saves.ts'
 import { Source } from './saving/source.ts'
 import { versioned } from './stores/versioned.ts'
 
@@ -133,7 +134,7 @@ export class LocalCache {
       done =
         this.writes === 'saved'
           ? new Promise((resolve, reject) => this.saves!.write(key, cached, { resolve, reject }))
-          : this.#replace(key, cached)
+          : this.#put(key, cached)
       if (this.writes === 'taken' && saveFirst !== null)
         done = Promise.all([done, this.saves!.hurry(key, saveFirst)]).then(() => {})
     } catch (error) {
@@ -148,6 +149,11 @@ export class LocalCache {
       (error) => reply.reject(error),
     )
     return reply
+  }
+
+  /** Applies an invalidation whose sender waits for an acknowledgement. @returns see `CacheEntries.confirmed` */
+  invalidateConfirmed(invalidation: Invalidation): void | Promise<void> {
+    return this.entries.confirmed(invalidation, () => this.invalidate(invalidation))
   }
 
   /** @returns when the store and all readers have dropped the values, unless they have already */
@@ -221,6 +227,16 @@ export class LocalCache {
     if (poll !== undefined && gathering.pending.length > 0) this.polls.waits(poll, gathering)
     this.finder.launch(loader)
     return gathering.answer(this.#ctx, shape)
+  }
+
+  /** Stores a write that waits for no save. */
+  #put(key: string, cached: Cached): void | Promise<void> {
+    const stored = this.entries.confirmed({ keys: [key] }, () => this.#replace(key, cached))
+    if (this.writes === null || !(stored instanceof Promise)) return stored
+    // A write-behind is saved all the same.
+    return stored.catch((error) => {
+      throw error instanceof CacheStoreError ? unknownOutcome(this.#ctx.self, error) : error
+    })
   }
 
   /** Replaces the value of a key, or deletes it. @returns when no reader holds the old one, unless none does now */

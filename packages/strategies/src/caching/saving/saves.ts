@@ -376,7 +376,7 @@ function lastOf({ next, saving }: Line): Write {
   return (next ?? saving)!
 }
 
-/** The answer to a write whose save has taken too long: the source may have it, or get it yet. */
-function unknownOutcome({ path }: Ref<unknown>, error: CacheSaveTimeoutError): AskError {
+/** The answer to a write that cannot be acknowledged in time: the source may have it, or get it yet. */
+export function unknownOutcome({ path }: Ref<unknown>, error: Error): AskError {
   return relayed(new AskError(path, 'set', 'unknown', 'timeout', error.message, { cause: error }), error)
 }

@@ -150,6 +150,9 @@ function versionsOn(
     },
     verify: (key, accepts, isChange) =>
       client.verify(key, { accepts: (bytes) => accepts(valueIn(bytes, Number.NEGATIVE_INFINITY)), isChange }),
+    confirm: (keys, names) =>
+      client.confirm([...keys.map((key) => ENTRY + key), ...names.map((name) => VERSION + name)]),
+    confirmClear: () => client.confirmClear(),
     inBackground: (delayMs, task) => void scheduler.after(delayMs, task, true),
     pause: (ms) => new Promise((resolve) => void scheduler.after(ms, resolve)),
     catchUp: () => client.catchUp(),

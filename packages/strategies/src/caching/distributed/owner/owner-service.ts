@@ -91,7 +91,7 @@ export class OwnerService {
   invalidate({ invalidation, reached, unknown, isApplied }: InvalidationRequest): Reply<Stamped> {
     if (this.#state === 'paused') return this.#pause()
     const askedAtMs = this.#cache.entries.stamp()
-    const applied = isApplied ? null : this.#cache.invalidate(invalidation)
+    const applied = isApplied ? null : this.#cache.invalidateConfirmed(invalidation)
     const forwarded = this.handover.forward(invalidation, reached, unknown)
     const stamped = Promise.all([applied, forwarded]).then(() => ({ askedAtMs }))
     return answerLater(this.#ctx, stamped)

@@ -84,7 +84,7 @@ for (const message of [['delete', 'k'], ['invalidate', ['t']], ['clear']]) {
     await b.ask('get', 'k')
     a.link.isDown = true
     source.value = 2
-    await a.ask(...message)
+    await t.throwsAsync(a.ask(...message), { message: /might keep a previous value forever/ })
     await runtime.advance(10_000)
     a.link.isDown = false
     await runtime.advance(2_000)
@@ -135,7 +135,7 @@ for (const isBack of [true, false])
     await b.ask('get', 'k')
     a.link.isDown = true
     source.value = 2
-    await a.ask('delete', 'k')
+    await t.throwsAsync(a.ask('delete', 'k'))
     a.link.isDown = !isBack
     await within(runtime, system.stop(a.ref))
     if (isBack) t.is(await b.ask('get', 'k'), 2)

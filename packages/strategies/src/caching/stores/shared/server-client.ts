@@ -81,11 +81,13 @@ export class ServerClient {
   /** Names whose value on the server is older than their last change, with the number of that change. */
   readonly #stale = new Map<string, number>()
   #lastChange = 0
+  /** The latest `set` of each name, while it is in flight. */
+  readonly #setting = new Map<string, Promise<boolean | undefined>>()
   readonly #doubts = new Map<string, Doubt>()
   /** Names that were set since `clear`; null when the server has deleted all others. */
   #kept: Set<string> | null = null
-  /** Callers of `clear` that wait for a walk that has not begun. */
-  readonly #clearing: (() => void)[] = []
+  /** Callers that wait for a walk that has not begun. */
+  readonly #clearing: ((isCleared: boolean) => void)[] = []
   /** Whether stale values must be deleted, beyond the calls in progress. */
   #isOwing = false
   #isDeleting = false
@@ -148,7 +150,11 @@ export class ServerClient {
     this.#stale.delete(name)
     if (this.#doubts.get(name)?.isChange === false) this.#doubts.delete(name)
     this.#kept?.add(name)
-    if (await this.#breaker.call('set', name, () => this.#server.set(name, bytes, ttlMs).then(() => true))) return true
+    const storing = this.#breaker.call('set', name, () => this.#server.set(name, bytes, ttlMs).then(() => true))
+    this.#setting.set(name, storing)
+    const isStored = await storing
+    if (this.#setting.get(name) === storing) this.#setting.delete(name)
+    if (isStored) return true
     this.#markStale(name)
     this.#owe()
     return false
@@ -187,13 +193,29 @@ export class ServerClient {
 
   async size(): Promise<number> {
     // Do not count cleared entries.
-    if (this.#kept !== null && !this.#breaker.isAway) {
-      const cleared = this.#nextWalk()
-      void this.#deleteStale()
-      await cleared
-    }
+    if (this.#kept !== null) await this.confirmClear()
     if (this.#server.size === undefined || this.#breaker.isAway) return Number.NaN
     return (await this.#walk(this.#server.size()))?.result ?? Number.NaN
+  }
+
+  /** Deletes those of some names whose change has not reached the server. @returns false if it may still have their earlier values */
+  async confirm(names: readonly string[]): Promise<boolean> {
+    // A later `set` hides that a name is stale, until it fails too.
+    const later = names.flatMap((name) => this.#setting.get(name) ?? [])
+    if (later.length > 0) await Promise.all(later)
+    const stale = names.filter((name) => this.#isStale(name))
+    if (stale.length === 0) return true
+    if (this.#breaker.isAway) return false
+    return (await this.#deleteNames(stale.map((name) => [name, this.#markStale(name)]))) !== undefined
+  }
+
+  /** @returns false if the server may still have entries from before the latest `clear` */
+  async confirmClear(): Promise<boolean> {
+    if (this.#kept === null) return true
+    if (this.#breaker.isAway) return false
+    const cleared = this.#nextWalk()
+    void this.#deleteStale()
+    return cleared
   }
 
   catchUp(): Promise<boolean> | null {
@@ -266,8 +288,8 @@ export class ServerClient {
     void this.#deleteStale()
   }
 
-  /** @returns when the next walk that clears has ended, or the server is unavailable */
-  #nextWalk(): Promise<void> {
+  /** @returns true when the next walk that clears has ended, and false when the server is unavailable */
+  #nextWalk(): Promise<boolean> {
     return new Promise((resolve) => void this.#clearing.push(resolve))
   }
 
@@ -279,7 +301,7 @@ export class ServerClient {
       await this.#deleteAll()
       this.#isDeleting = false
       this.#isOwing = !this.#isClean
-      for (const resolve of this.#clearing.splice(0)) resolve()
+      for (const resolve of this.#clearing.splice(0)) resolve(this.#kept === null)
     }
     if (!this.#isOwing || this.#isRetrying) return
     this.#isRetrying = true
@@ -312,7 +334,7 @@ export class ServerClient {
     const isCleared = !ends.includes(undefined)
     // `clear` was called again meanwhile, and there may be new entries in the part that this walk has passed.
     if (isCleared && this.#kept === kept) this.#kept = null
-    for (const resolve of waiting) resolve()
+    for (const resolve of waiting) resolve(isCleared)
     return isCleared
   }
 

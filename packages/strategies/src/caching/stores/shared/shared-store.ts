@@ -1,5 +1,6 @@
 import { hash32 } from '@troupe/core'
 import type { Cached, StoreFor } from '../../cached.ts'
+import type { Invalidation } from '../../distributed/messages.ts'
 import type { TagTimes } from '../../tag-times.ts'
 import { ConcurrentLoads } from './concurrent-loads.ts'
 import { digestOf } from './digest.ts'
@@ -150,6 +151,12 @@ export class SharedStore implements StoreFor<unknown> {
       .then(() => Promise.all(tags.map((tag) => this.#versions.delete(nameOfTag(tag)))))
     this.#invalidating = this.#invalidating.then(() => done)
     await done
+  }
+
+  /** Call it after a change. @returns false if the server may still have values from before */
+  confirm({ keys = [], tags = [], all = false }: Invalidation): Promise<boolean> {
+    if (all) return this.#versions.confirmClear()
+    return this.#versions.confirm(keys, [...keys.map(nameOfKey), ...tags.map(nameOfTag)])
   }
 
   /** Invalidates the values of a key that were loaded, or are being loaded. */

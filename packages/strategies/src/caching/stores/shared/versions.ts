@@ -41,6 +41,10 @@ export interface Versions {
    * @param isChange whether the version of the key is deleted first
    */
   verify(key: string, accepts: (entry: unknown) => boolean, isChange: boolean): Promise<void>
+  /** Call it after a change. @returns false if the server may still have earlier entries of these keys, or these versions */
+  confirm(keys: readonly string[], names: readonly string[]): Promise<boolean>
+  /** The same after a `clear`. */
+  confirmClear(): Promise<boolean>
   /** Starts a timer that does not keep the process running. */
   inBackground(delayMs: number, task: () => void): void
   /** Waits before the next poll. */
