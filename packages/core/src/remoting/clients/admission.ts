@@ -1,9 +1,9 @@
 import type { Caller } from '../../actor/ask/caller.ts'
 import { frozen } from '../../actor/frozen.ts'
 import { DataCodec } from '../../codec/cbor.ts'
-import { InvalidOptionError } from '../../errors.ts'
-import type { TaskContext } from '../../runtime/isolation.ts'
+import { InvalidOptionError, read } from '../../errors.ts'
 import type { LinkRequest } from '../../transport/transport.ts'
+import type { RemotingHost } from '../context.ts'
 
 /** A client that wants to connect, as `admit` sees it. Without HTTP, `headers` and `url` are empty. */
 export interface Visitor extends LinkRequest {
@@ -24,6 +24,8 @@ export type Admit = (visitor: Visitor) => Caller | null | undefined | Promise<Ca
 /** Selects the connections of a caller, or those of one of its sessions. */
 export type Revoked = { readonly id: string } | { readonly session: string }
 
+type Host = Pick<RemotingHost, 'taskContext' | 'threw'>
+
 const MAX_ID_LENGTH = 256
 /** Each message that leaves the node carries its caller. */
 const MAX_CALLER_BYTES = 16 * 1024
@@ -39,8 +41,19 @@ const codec = /* @__PURE__ */ new DataCodec()
  * @returns a frozen copy of the caller, which handlers share; null for a refusal
  * @throws the errors of `admit`, and {@link InvalidOptionError} or {@link NotSerializableError} for an invalid caller
  */
-export async function admitted(taskContext: TaskContext, admit: Admit, visitor: Visitor): Promise<Caller | null> {
-  return checkedCaller(await taskContext.run(() => admit(visitor)))
+export async function admitted(node: Host, admit: Admit, visitor: Visitor): Promise<Caller | null> {
+  try {
+    return checkedCaller(await node.taskContext.run(() => admit(visitor)))
+  } catch (thrown) {
+    return refusalFor(node, thrown)
+  }
+}
+
+/** A credential that cannot be a key, such as a long token, has no session. A retry would not change that. @throws any other error */
+export function refusalFor(node: Host, thrown: unknown): null {
+  if (read(thrown, 'code') !== 'KEYSPACE_LIMIT' || read(thrown, 'reason') !== 'key') throw thrown
+  node.threw('"admit" looked up an invalid key, so a client was refused', thrown)
+  return null
 }
 
 /** Checks the result of `admit`, as {@link admitted} describes. */

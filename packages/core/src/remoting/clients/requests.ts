@@ -4,7 +4,7 @@ import type { Caller } from '../../actor/ask/caller.ts'
 import { promiseOf } from '../../actor/cell/promise-of.ts'
 import type { RemotingHost } from '../context.ts'
 import { AccessError, type Call, type Check, type Verdict } from './access.ts'
-import { type Admit, checkedCaller, isRevoked, type Revoked, type Visitor } from './admission.ts'
+import { type Admit, checkedCaller, isRevoked, type Revoked, refusalFor, type Visitor } from './admission.ts'
 import { decide } from './session.ts'
 
 /** The options of a node that apply to such clients. */
@@ -50,9 +50,14 @@ export class RequestAdmission {
 
   /** @returns null if `admit` refuses the client, or its session has ended. Rejects if `admit` fails, or exceeds `handshakeTimeoutMs` */
   async admit(visitor: Visitor, { atMs, seen }: Arrival): Promise<AdmittedRequest | null> {
-    const answer = this.settings.admit(visitor)
-    const pending = promiseOf(answer)
-    const caller = checkedCaller(pending === null ? answer : await this.#inTime(pending))
+    let caller: Caller | null
+    try {
+      const answer = this.settings.admit(visitor)
+      const pending = promiseOf(answer)
+      caller = checkedCaller(pending === null ? answer : await this.#inTime(pending))
+    } catch (thrown) {
+      caller = refusalFor(this.node, thrown)
+    }
     const request = caller && new AdmittedRequest(this, caller, atMs, seen)
     return request === null || request.isRevoked || request.leftMs <= 0 ? null : request
   }

@@ -161,7 +161,7 @@ export class Acceptor {
     const visitor = { ...request, token: hello.token }
     let caller: Caller | null
     try {
-      caller = await admitted(node.taskContext, admit, visitor)
+      caller = await admitted(node, admit, visitor)
     } catch (thrown) {
       node.threw('"admit" failed, so a client was refused', thrown)
       return refuse('busy', 'the server could not check the client; see its log')
