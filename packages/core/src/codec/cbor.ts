@@ -6,7 +6,8 @@ import { ownBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import { decodedObjects, fastDecode, NOT_DECODED } from './fast-decode.ts'
 import { fastEncode } from './fast-encode.ts'
-import { DATE_TAG, dateOf, ERROR_TAG, errorOf, itemOf, REF_TAG, type RefForm, Refusal, Tagged } from './forms.ts'
+import { DATE_TAG, dateOf, ERROR_TAG, itemOf, piecesOfError, REF_TAG, type RefForm, Refusal, Tagged } from './forms.ts'
+import { markedErrorOf, markedPiecesOf } from './internal-errors.ts'
 import { decode, encodeItem } from './small-cbor.ts'
 import {
   checkDecodable,
@@ -34,6 +35,8 @@ export interface NoteRef {
   (parts: RefParts): void
   /** Replaces the addresses of nodes, for a client that must not learn them. */
   aliasOf?: (address: string) => string
+  /** Called for each error in the value. @returns the message that a client gets instead; undefined for other receivers */
+  noteError?: (error: Error) => string | undefined
 }
 
 /** Encodes and decodes values for one node. Nodes of one process share no state of it. */
@@ -91,7 +94,13 @@ export class Cbor implements RefForm {
    * @throws {NotSerializableError | FrameTooLargeError}
    */
   encodeAny(value: unknown, message: string, maxBytes: number = Number.POSITIVE_INFINITY): Uint8Array {
-    const { content, isOdd } = itemOf(value, message, (ref) => this.piecesOf(ref), maxBytes)
+    const { content, isOdd } = itemOf(
+      value,
+      message,
+      (ref) => this.piecesOf(ref),
+      maxBytes,
+      (error) => this.piecesOfError(error),
+    )
     const bytes = isOdd ? encodeItem(content) : encodeByLibrary(content)
     if (bytes.length > maxBytes) throw new FrameTooLargeError(bytes.length, maxBytes)
     checkDecodable(bytes, message, false)
@@ -160,7 +169,7 @@ export class Cbor implements RefForm {
     Error.stackTraceLimit = 0
     try {
       const own = ownBytes(bytes)
-      return hasOddParts() ? decode(own, (pieces) => this.refOf(pieces)) : decodeByLibrary(own, this)
+      return hasOddParts() ? decode(own, (pieces) => this.refOf(pieces), markedErrorOf) : decodeByLibrary(own, this)
     } catch (thrown) {
       Error.stackTraceLimit = stackTraceLimit
       if (thrown instanceof MalformedFrameError) throw thrown
@@ -192,6 +201,11 @@ export class Cbor implements RefForm {
     return this.#refsAside === null ? this.#leaving(ref, this.#noteRef) : [this.#refsAside.push(ref) - 1]
   }
 
+  /** The content of an error's tag. */
+  piecesOfError(error: Error): readonly unknown[] {
+    return errorLeaving(error, this.#noteRef)
+  }
+
   /** Makes a ref of the content of its tag. @throws {MalformedFrameError} */
   refOf(pieces: unknown): AnyRef {
     const aside =
@@ -221,6 +235,12 @@ export function piecesLeaving(ref: ActorRef<never>, note: NoteRef | null): reado
   const [address, nodeUid, path, uid] = wire
   note({ address, nodeUid, path, uid })
   return note.aliasOf === undefined ? wire : [note.aliasOf(address), nodeUid, path, uid]
+}
+
+/** @param note that of the client that gets the error; null for other nodes */
+export function errorLeaving(error: Error, note: NoteRef | null): readonly unknown[] {
+  const shown = note?.noteError?.(error)
+  return shown === undefined ? markedPiecesOf(error) : piecesOfError(error).with(1, shown)
 }
 
 function refuseRef(): never {
@@ -277,7 +297,7 @@ function addDecoder(tag: number, decode: (content: unknown) => unknown): void {
 }
 
 addDecoder(DATE_TAG, dateOf)
-addDecoder(ERROR_TAG, errorOf)
+addDecoder(ERROR_TAG, markedErrorOf)
 addExtension<Tagged, Tag>({
   Class: Tagged as never,
   encode: ({ tag, content }, encode) => encode(new Tag(content, tag)),

@@ -25,10 +25,11 @@ export class SharedPayload<T = unknown> {
   /** Number of waiting messages with this payload. While there are any, it is in memory once. */
   waiting = 0
   #encoded: Encoded | null = null
-  /** The encoding for clients that get no addresses, if the payload has refs. */
-  #withoutAddresses: Encoded | null = null
+  /** The encoding for clients, if the payload has errors or addresses that they must not get. */
+  #forClients: Encoded | null = null
   #tooLarge: FrameTooLargeError | null = null
   readonly #refs: RefParts[] = []
+  #hasErrors = false
 
   constructor(payload: T) {
     this.payload = payload
@@ -50,27 +51,34 @@ export class SharedPayload<T = unknown> {
   /** @throws {NotSerializableError | FrameTooLargeError} */
   encoded(cbor: Cbor, message: string, note: NoteRef | null): Encoded {
     this.#encoded ??= this.#encode(cbor, message)
+    if (note === null) return this.#encoded
     // Each receiver is given the refs in it.
-    if (note !== null) for (const parts of this.#refs) note(parts)
-    if (note?.aliasOf === undefined || this.#refs.length === 0) return this.#encoded
-    this.#withoutAddresses ??= cbor.encodePartNoting(this.payload, message, note)
-    return this.#withoutAddresses
+    for (const parts of this.#refs) note(parts)
+    const hidesAddresses = note.aliasOf !== undefined && this.#refs.length > 0
+    if (!hidesAddresses && !this.#hasErrors) return this.#encoded
+    this.#forClients ??= cbor.encodePartNoting(this.payload, message, note)
+    return this.#forClients
   }
 
   #encode(cbor: Cbor, message: string): Encoded {
     if (this.#tooLarge !== null) throw this.#tooLarge
+    const note: NoteRef = (parts) => void this.#refs.push(parts)
+    note.noteError = () => {
+      this.#hasErrors = true
+    }
     try {
-      return cbor.encodePartNoting(this.payload, message, (parts) => this.#refs.push(parts), MAX_MESSAGE_BYTES)
+      return cbor.encodePartNoting(this.payload, message, note, MAX_MESSAGE_BYTES)
     } catch (error) {
       if (error instanceof FrameTooLargeError) this.#tooLarge = error
       throw error
     }
   }
 
-  /** The payload in bytes of its own: some messages wait for long. */
+  /** The payload for clients in bytes of its own: some messages wait for long. */
   compacted(): Encoded | null {
+    if (this.#forClients !== null) this.#forClients = compacted(this.#forClients)
     if (this.#encoded !== null) this.#encoded = compacted(this.#encoded)
-    return this.#encoded
+    return this.#forClients ?? this.#encoded
   }
 }
 

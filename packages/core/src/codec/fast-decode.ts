@@ -6,12 +6,12 @@ import {
   DATE_TAG,
   dateOf,
   ERROR_TAG,
-  errorOf,
   MAP_TAG,
   REF_TAG,
   type RefForm,
   SET_TAG,
 } from './forms.ts'
+import { markedErrorOf } from './internal-errors.ts'
 import { cachedText, type KnownKey, keyChain, knownKey, MAX_CACHED } from './known-texts.ts'
 import { isMarked, valueOfMarked } from './marks.ts'
 import { isHashedNumber, MAX_BIGINT_BYTES, MAX_DEPTH, MAX_HASHED_NUMBERS, MAX_OBJECTS } from './well-formed.ts'
@@ -195,7 +195,7 @@ function readError(depth: number): Error | undefined {
   // The stack would be that of the decoder, and costs 5 us.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
-  const error = errorOf(pieces)
+  const error = markedErrorOf(pieces)
   Error.stackTraceLimit = stackTraceLimit
   return error
 }

@@ -9,7 +9,6 @@ import {
   ERROR_TAG,
   kindOf,
   MAP_TAG,
-  piecesOfError,
   REF_TAG,
   REFUSED,
   type RefEncoder,
@@ -18,6 +17,7 @@ import {
   viewItem,
 } from './forms.ts'
 import { answersAll, hidesState, isOpaqueSubclass } from './hidden-state.ts'
+import { markedPiecesOf } from './internal-errors.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
 import { BYTES_TAG, isBuffer, Marked, markedArrayBuffer, markedTemporal } from './marks.ts'
 import { putHalves } from './text.ts'
@@ -276,7 +276,7 @@ function writeInstance(value: object, at: number, depth: number, isJson: boolean
       return writeMap(value as Map<unknown, unknown>, writeHead(0xc0, MAP_TAG, at), depth + 1)
     case 'Error':
       if (isOpaqueSubclass(value)) return NOT_ENCODED
-      return writeTagged(ERROR_TAG, piecesOfError(value as Error), at, depth)
+      return writeTagged(ERROR_TAG, refs?.piecesOfError(value as Error) ?? markedPiecesOf(value as Error), at, depth)
     case 'ArrayBuffer':
       return writeMarked(markedArrayBuffer(value as ArrayBuffer), at, depth)
   }

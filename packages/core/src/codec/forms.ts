@@ -12,9 +12,10 @@ import {
 } from './marks.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
-/** Makes the content of a ref's tag. */
+/** Makes the content of the tags that depend on the receiver: those of refs, and of errors. */
 export interface RefEncoder {
   piecesOf(ref: ActorRef<never>): readonly unknown[]
+  piecesOfError(error: Error): readonly unknown[]
 }
 
 /** Converts refs in both directions. */
@@ -88,7 +89,13 @@ export interface Item {
  * @throws {NotSerializableError} with the path to the part that has no CBOR form
  * @throws {FrameTooLargeError}
  */
-export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['piecesOf'], maxBytes: number): Item {
+export function itemOf(
+  value: unknown,
+  message: string,
+  piecesOf: RefEncoder['piecesOf'],
+  maxBytes: number,
+  ofError: RefEncoder['piecesOfError'] = piecesOfError,
+): Item {
   /** The path to the present value: indexes, and texts for other steps. */
   const path: (number | string)[] = []
   /** The objects on that path. */
@@ -166,7 +173,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     const refusal = REFUSED[kind]
     if (refusal !== undefined) throw new Refusal(refusal)
     if (kind === 'Date') return tagged(DATE_TAG, (value as Date).getTime() / 1000, depth)
-    if (kind === 'Error' && !isOpaqueSubclass(value)) return tagged(ERROR_TAG, piecesOfError(value as Error), depth)
+    if (kind === 'Error' && !isOpaqueSubclass(value)) return tagged(ERROR_TAG, ofError(value as Error), depth)
     if (kind === 'ArrayBuffer') return markedArrayBuffer(value as ArrayBuffer)
     if (kind === 'Set') {
       const items = [...(value as Set<unknown>)]

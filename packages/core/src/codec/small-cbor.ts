@@ -103,7 +103,11 @@ const ENDLESS = -1
  * @param refOf makes a ref of the content of its tag
  * @throws {MalformedFrameError}
  */
-export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): unknown {
+export function decode(
+  bytes: Uint8Array,
+  refOf: (pieces: unknown) => AnyRef,
+  ofError: typeof errorOf = errorOf,
+): unknown {
   // Throws for a read beyond its end.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let at = 0
@@ -140,7 +144,7 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
     if (tag === MAP_TAG) return new Map(entries(lengthOf(view.getUint8(at++) & 31), depth))
     const value = read(depth)
     if (tag === REF_TAG) return refOf(value)
-    if (tag === ERROR_TAG) return errorOf(value)
+    if (tag === ERROR_TAG) return ofError(value)
     if (tag === DATE_TAG) return dateOf(value)
     if (tag === SET_TAG) return new Set(value as Iterable<unknown>)
     if (!ArrayBuffer.isView(value)) throw new TypeError(`tag ${tag}`)

@@ -3,6 +3,7 @@ import { isMarkedAsUntransferable, MessagePort } from 'node:worker_threads'
 import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { piecesOfError } from '../codec/forms.ts'
 import { describeHidden, hidesState, isOpaqueSubclass } from '../codec/hidden-state.ts'
+import { isInternal, markInternal } from '../codec/internal-errors.ts'
 import { temporalTypeOf } from '../codec/marks.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
 import { InvalidOptionError } from '../errors.ts'
@@ -170,7 +171,7 @@ interface Repairs<Address> {
   readonly buffers: readonly object[]
   /** Each stands for the part that it encodes as CBOR. */
   readonly encoded: readonly Uint8Array[]
-  readonly errors: readonly (readonly [error: Error, name: string, code: unknown])[]
+  readonly errors: readonly (readonly [error: Error, name: string, code: unknown, isInternal: boolean])[]
 }
 
 /** @throws if the value has an instance with hidden state */
@@ -189,7 +190,7 @@ export function pack<Address extends object>(value: unknown, addressOf: (ref: An
     addresses: refs.map(sentFor<Address>),
     buffers: buffers.map(sentFor<object>),
     encoded: opaque.map(sentFor<Uint8Array>),
-    errors: errors.map((error) => [sentFor(error), error.name, piecesOfError(error)[2]]),
+    errors: errors.map((error) => [sentFor(error), error.name, piecesOfError(error)[2], isInternal(error)]),
   }
   return [sent, repairs]
 }
@@ -199,7 +200,7 @@ export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (
   const [value, repairs] = parcel
   if (repairs === undefined) return value
   for (const buffer of repairs.buffers) Object.setPrototypeOf(buffer, Buffer.prototype)
-  for (const [error, name, code] of repairs.errors) restoreError(error, name, code)
+  for (const fields of repairs.errors) restoreError(...fields)
   const replacements = new Map<object, unknown>()
   for (const address of repairs.addresses) replacements.set(address, refTo(address))
   for (const bytes of repairs.encoded) replacements.set(bytes, decode(bytes, refuseRef))
@@ -207,7 +208,8 @@ export function unpack<Address extends object>(parcel: Parcel<Address>, refTo: (
 }
 
 /** A clone has the name of its built-in class, and no code. That of a `DOMException` has both, as getters. */
-function restoreError(error: Error, name: string, code: unknown): void {
+function restoreError(error: Error, name: string, code: unknown, wasInternal: boolean): void {
+  if (wasInternal) markInternal(error)
   if (error.name !== name) error.name = name
   if (code !== undefined && !('code' in error)) Object.assign(error, { code })
 }
@@ -308,7 +310,7 @@ function replaced(value: unknown, replacements: Map<object, unknown>): unknown {
   if (Error.isError(value)) {
     // An error arrives with only these fields.
     const copy = Object.assign(new Error(value.message, { cause: null }), { stack: value.stack })
-    restoreError(copy, value.name, piecesOfError(value)[2])
+    restoreError(copy, value.name, piecesOfError(value)[2], isInternal(value))
     replacements.set(value, copy)
     copy.cause = replaced(value.cause, replacements)
     return copy

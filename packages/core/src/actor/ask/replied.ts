@@ -13,7 +13,7 @@ export function markReplied<E extends Error>(error: E): E {
 
 /**
  * Lets clients read an error, as `ctx.replyError` does. Use it where that is not at hand: to reject a deferred reply, to end an
- * output, or to refuse a message in a replicated actor.
+ * output, or to fail a run or a job.
  *
  * ```ts
  * reply.reject(forClients(new Error('sold out')))
@@ -21,7 +21,7 @@ export function markReplied<E extends Error>(error: E): E {
  * @returns the same error
  */
 export function forClients(error: Error): Error {
-  return markReplied(toError(error))
+  return markReplied(meant(error))
 }
 
 /** Looks through the wrapper in which an asker gets the error. */
@@ -44,11 +44,16 @@ export function markDeclined<E extends Error>(error: E): E {
  * @param isBuiltIn Troupe's own actors answer with whatever a loader, a state machine or a disk has thrown
  */
 export function asDeclined(value: unknown, isBuiltIn = false): Error {
-  const error = toError(value)
+  const error = meant(value)
   const isAsk = isInstance(error, AskError)
   // The message of an `AskError` repeats that of its cause.
   if (!isBuiltIn && (isAsk ? isReplied(error.cause) : !isRelayed(error))) markReplied(error)
   return isAsk || isRelayed(error) ? error : markDeclined(error)
+}
+
+/** A string is the whole message. `toError` would quote and shorten it. */
+function meant(value: unknown): Error {
+  return typeof value === 'string' ? new Error(value) : toError(value)
 }
 
 /** Looks through the errors of all asks that have passed the refusal on. */

@@ -660,3 +660,75 @@ for (const way of ['ask', 'tell'])
     ])
     t.deepEqual(seen, [])
   })
+
+/** A server whose actor `front` serves pages. Its `fail` gives the outcomes of asks that fail on another node. */
+async function setUpFailures(t, front) {
+  const { world, server, log, visit } = await setUp(t, {}, () => actor(Desk, (ctx) => front(ctx, fail)))
+  const back = await world.node('host-2', { log: false })
+  await world.connect(back, server)
+  const failing = (ctx) => ({
+    leak: () => Promise.reject(new Error('hunter2')),
+    refuse: () => ctx.replyError(new Error('sold out')),
+    settle: () => settle(server.system.findAll(protocol('far')).find(({ nodeUid }) => nodeUid !== back.system.uid)),
+  })
+  for (const { system } of [server, back])
+    system.register(protocol('far'), system.spawn(actor('far', failing, { supervise: alwaysResume })))
+  const areRegistered = () => [server, back].every(({ system }) => system.findAll(protocol('far')).length === 2)
+  await world.until('the registrations', areRegistered)
+  const far = server.system.findAll(protocol('far')).find(({ nodeUid }) => nodeUid === back.system.uid)
+  const settle = (ref) => Promise.allSettled([ref.ask('leak'), ref.ask('refuse')])
+  const fail = (isThere) => (isThere ? far.ask('settle') : settle(far))
+  const assertShown = ([leaked, refused]) => {
+    t.like(leaked.reason, { name: 'AskError', code: 'ASK_FAILED' })
+    t.regex(leaked.reason.message, /^internal error; the server's log has it under the id [\w-]+$/)
+    t.true(log.some((line) => line.includes(`error id ${leaked.reason.message.split(' ').at(-1)}`)))
+    t.regex(refused.reason.message, /^ask "refuse" to (far at )?\/user\/\S+: sold out$/)
+  }
+  return { world, visit, fail, assertShown }
+}
+
+test('a client reads no failure of an ask in a reply, on whichever node that ask has failed', async (t) => {
+  // Half of a surrogate pair, and an iterator, need the slower encoder.
+  const front = (_ctx, fail) => ({ who: fail, say: async () => [await fail(), '\ud800', [1].values()] })
+  const { world, visit, fail, assertShown } = await setUpFailures(t, front)
+  const ada = await visit('ada')
+  for (const isThere of [false, true]) assertShown(await ada.ask('who', isThere))
+  assertShown((await ada.ask('say'))[0])
+  t.regex((await world.during(fail(true)))[0].reason.message, /hunter2/, 'a node reads it')
+})
+
+test('a client reads no failure of an ask in a tell, or in a value for many observers', async (t) => {
+  const { world, visit, assertShown } = await setUpFailures(t, (ctx, fail) => {
+    const late = output(ctx, 'late')
+    return {
+      late: late.handler,
+      send: async (inbox) => void inbox.tell('got', await fail()),
+      now: async () => late.next(await fail()),
+    }
+  })
+  const got = []
+  const pages = [await visit('ada'), await visit('bob')]
+  for (const { system, found } of pages) observe(system, found, 'late').subscribe((value) => got.push(value))
+  const [ada] = pages
+  await ada.ask('send', ada.system.spawn(actor('inbox', () => ({ got: (value) => void got.push(value) }))))
+  await ada.ask('now')
+  await world.until('all values', () => got.length === 3)
+  for (const value of got) assertShown(value)
+})
+
+test("a client reads a handler's own error in a value, and that of a system call only with forClients", async (t) => {
+  const refused = () => Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:5432'), { syscall: 'connect' })
+  const errors = () => [Object.assign(new RangeError('too many'), { code: 7 }), refused(), forClients(refused())]
+  const { visit } = await setUp(t, {}, () => actor(Desk, () => ({ who: errors })))
+  const [own, system, meant] = await (await visit('ada')).ask('who')
+  t.like(own, { name: 'RangeError', message: 'too many', code: 7 })
+  t.regex(system.message, /^internal error/)
+  t.regex(meant.message, /10\.0\.0\.5/)
+})
+
+test('a client reads a replied string whole, and no part of an address in it', async (t) => {
+  const { visit } = await setUp(t, {}, () => actor(Desk, (ctx) => ({ who: (text) => ctx.replyError(text) })))
+  const ada = await visit('ada')
+  const text = 'no room for your order: ask "book" to ws://10.0.0.5:7001/user/hotel: sold out'
+  t.is((await ada.ask('who', text)).cause.message, 'no room for your order: ask "book" to /user/hotel: sold out')
+})

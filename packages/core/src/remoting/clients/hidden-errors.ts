@@ -1,5 +1,6 @@
 import { isReplied, markReplied } from '../../actor/ask/replied.ts'
 import type { Logger } from '../../actor/logger.ts'
+import { isInternal } from '../../codec/internal-errors.ts'
 import {
   ActorFailedError,
   isInstance,
@@ -54,9 +55,17 @@ export class HiddenErrors {
   forClient(error: Error, subject: string): Error {
     // An error of the application may have the code of an overload too.
     const isShed = isOverloaded(error) && read(error, 'causeName') === 'Overloaded'
-    if (this.showsAll || isShed || isInstance(error, AccessError)) return error
+    if (this.showsAll || isShed || isInstance(error, AccessError) || isInstance(error, InternalError)) return error
     if (isReplied(error)) return withoutAddresses(error)
     return new InternalError(this.#idOf(error, subject), isRetryable(error))
+  }
+
+  /** The message that a client may read of an error in a value, such as a result of `Promise.allSettled`. */
+  readonly messageInValue = (error: Error): string => {
+    if (this.showsAll) return textsOf(error).message
+    return textsOf(
+      isInternal(error) ? this.forClient(error, 'work whose error is in a value') : withoutAddresses(error),
+    ).message
   }
 
   #idOf(error: Error, subject: string): string {

@@ -1,6 +1,6 @@
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { ActorRef, AnyRef } from '../../actor/ref.ts'
-import { type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
+import { errorLeaving, type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
 import type { RemotingContext } from '../context.ts'
 import type { To } from '../wire/envelopes.ts'
@@ -32,8 +32,10 @@ export class PeerScope implements RefEncoder {
   introduced(peer: Peer): void {
     this.#peer = peer
     this.#given = peer.role === 'client' ? (this.#given ?? new GivenRefs(peer.uid)) : null
-    const { access, aliasOf } = this.#remoting.node
-    if (this.#given !== null && access.hasCallers) this.#given.note.aliasOf = aliasOf
+    if (this.#given === null) return
+    const { access, aliasOf, hiddenErrors } = this.#remoting.node
+    this.#given.note.noteError = hiddenErrors.messageInValue
+    if (access.hasCallers) this.#given.note.aliasOf = aliasOf
   }
 
   /** Whether the peer is a client, or not introduced yet. */
@@ -52,6 +54,10 @@ export class PeerScope implements RefEncoder {
 
   piecesOf(ref: ActorRef<never>): readonly unknown[] {
     return piecesLeaving(ref, this.note)
+  }
+
+  piecesOfError(error: Error): readonly unknown[] {
+    return errorLeaving(error, this.note)
   }
 
   /** Finds an actor. A node reaches any by uid, and exposed ones by path. A client reaches by uid those that it was given. */
