@@ -1,7 +1,7 @@
 // Reads and saves what a step or a job has thrown. None of these functions throws.
 
 import { TroupeError } from '@troupe/core'
-import { read, textsOf, toError } from '@troupe/core/internal'
+import { isReplied, markReplied, read, textsOf, toError } from '@troupe/core/internal'
 
 /** The errors of an `AggregateError` that its message names. */
 const NAMED_ERRORS = 3
@@ -36,6 +36,8 @@ export interface SavedError {
   readonly fields?: Readonly<Record<string, FieldValue>>
   /** The call that has failed, if this is a `WorkflowError`. */
   readonly step?: string
+  /** Present if clients may read the error, as after `forClients`. */
+  readonly isForClients?: true
   readonly cause?: SavedError
 }
 
@@ -81,9 +83,10 @@ export function savedError(thrown: unknown): SavedError {
 const plainFields = /* @__PURE__ */ new WeakMap<Error, NonNullable<SavedError['fields']>>()
 
 /** The error that the code gets for a saved one. */
-export function rebuilt({ stack, cause, fields, ...texts }: SavedError): Error {
+export function rebuilt({ stack, cause, fields, isForClients, ...texts }: SavedError): Error {
   const error = new Error(texts.message, cause === undefined ? undefined : { cause: rebuilt(cause) })
   error.stack = `${texts.name}: ${texts.message}${stack === undefined ? '' : `\n${stack}`}`
+  if (isForClients === true) markReplied(error)
   if (fields !== undefined) plainFields.set(error, fields)
   return Object.assign(error, fields, texts)
 }
@@ -99,6 +102,7 @@ function saved(error: Error, depth: number): SavedError {
     code: code && cut(code, MAX_NAME_BYTES),
     ...(stack !== '' && { stack }),
     ...(typeof step === 'string' && { step }),
+    ...(isReplied(error) && { isForClients: true }),
     ...(cause !== null && { cause: saved(cause, depth + 1) }),
   }
 }

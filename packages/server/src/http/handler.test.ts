@@ -3,13 +3,13 @@ import { inspect } from 'node:util'
 import * as api from '@opentelemetry/api'
 import { actor, bounded, createSystem, forClients, protocol, relayed, traceWith } from '@troupe/core'
 import { WORK_OPTIONS } from '@troupe/core/internal'
-import { entities, entitiesOf, entity, query, store } from '@troupe/data'
+import { entities, entitiesOf, entity, keyspace, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { cache, MemoryStore } from '@troupe/strategies/caching'
 import { replicaGroup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
-import { queue, queueOf, workflowsOf } from '@troupe/workflows'
+import { FinalError, queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import { queue as clientQueue, workflows as clientWorkflows } from '@troupe/workflows/client'
 import test from 'ava'
 import { httpClient } from '../http-client/client.ts'
@@ -660,6 +660,49 @@ test('an admit that throws or hangs gives 503, and its error stays on the server
     t.like(response, problem(503, 'INTERNAL', { outcome: 'not-sent' }))
     t.false(response.text.includes(SECRET))
   }
+})
+
+test('a token that is too long for the key of a session is refused, as any unknown token', async (t) => {
+  let sessions = null
+  const admit = async ({ token }) => (await sessions.get(token))?.value
+  const { system, post, world, during } = await setUp({ admit })
+  sessions = keyspace(system, 'sessions', { shards: 1 })
+  const token = 'x'.repeat(9_000)
+  t.like(await post(`${BOARD}/count`, undefined, { as: token }), problem(401, 'UNAUTHENTICATED'))
+  let page = null
+  world.add('page', async (machine) => (page = await machine.createClient({ token: token.slice(0, 2_000) })), true)
+  await during(world.boot('page'))
+  t.like(await t.throwsAsync(during(page.connect(system.address))), { reason: 'denied' })
+})
+
+test('a client reads the error of a run or a job that is marked with forClients, and not its cause', async (t) => {
+  const Booking = protocol('booking')
+  const allow = () => true
+  const expose = [
+    workflowsOf(Booking, { start: true, read: true, allow }),
+    queueOf('seats', { add: true, result: true, allow }),
+  ]
+  const { system, handler, during } = await setUp({ expose })
+  const refuse = () => Promise.reject(forClients(new FinalError('sold out', { cause: new Error(SECRET) })))
+  workflows(
+    system,
+    workflow(Booking, (ctx, inStep) => (inStep ? ctx.step('book', refuse) : refuse())),
+    { shards: 1 },
+  )
+  queue(system, 'seats', { shards: 1, keepMs: 60_000 }).work(refuse)
+  const http = httpClient(`${APP}/troupe`, {
+    token: 'ada',
+    fetch: (url, init) => handler.fetch(new Request(url, init)),
+  })
+  for (const inStep of [false, true]) {
+    await during(http.workflows(Booking).start(`${inStep}`, inStep))
+    const run = http.workflows(Booking).get(`${inStep}`)
+    await t.throwsAsync(during(run.result()), { code: 'RUN_FAILED', message: /: sold out$/ })
+    const { error } = await during(run.status())
+    t.deepEqual([error.message, error.cause], ['sold out', { name: 'FinalError', message: 'sold out', code: 'FINAL' }])
+  }
+  const job = await during(http.queue('seats').add(1))
+  await t.throwsAsync(during(http.queue('seats').result(job)), { code: 'JOB_FAILED', message: /: sold out$/ })
 })
 
 // Events

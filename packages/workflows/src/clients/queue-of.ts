@@ -5,6 +5,7 @@ import {
   type FacadeRequest,
   internalsOf,
   is,
+  isReplied,
   JOB_OPTIONS,
   markReplied,
   type RequestedJob,
@@ -139,7 +140,8 @@ async function resultOf(
     // The reason is an operator's note, and no message to the client.
     if (error.reason === 'cancelled') throw new NoResultError('JOB_CANCELLED', 'the job is cancelled')
     if (error.reason !== 'failed') throw new NoResultError('JOB_NOT_FOUND', error.message)
-    const shown = internalsOf(system).hiddenErrors.forClient(error, `a job of queue "${queue.name}"`)
+    const thrown = isReplied(error.cause) ? (error.cause as Error) : error
+    const shown = internalsOf(system).hiddenErrors.forClient(thrown, `a job of queue "${queue.name}"`)
     throw new NoResultError('JOB_FAILED', `the job is a dead letter: ${shown.message}`)
   }
 }

@@ -15,7 +15,6 @@ import {
   clientUid,
   type Facade,
   type FacadeRequest,
-  InternalError,
   internalsOf,
   is,
   markReplied,
@@ -173,6 +172,12 @@ function shownInfo(info: RunInfo | null, source: Source): RunInfo | null {
 function shownError(error: RunError, { system, entity }: Source): RunError {
   if (error.reason === 'cancelled' && error.cause === null) return error
   const subject = `run ${JSON.stringify(entity.key)} of ${entity.type}`
-  const shown = internalsOf(system).hiddenErrors.forClient(new WorkflowError(error), subject)
-  return shown instanceof InternalError ? { ...error, message: shown.message, cause: null } : error
+  const { hiddenErrors } = internalsOf(system)
+  if (hiddenErrors.showsAll) return error
+  const failure = new WorkflowError(error)
+  if (error.cause?.isForClients !== true)
+    return { ...error, message: hiddenErrors.forClient(failure, subject).message, cause: null }
+  // The message of the run also quotes the causes of the marked error.
+  const { message } = hiddenErrors.forClient(failure.cause as Error, subject)
+  return { ...error, message, cause: { name: error.cause.name, message, code: error.cause.code } }
 }
