@@ -105,5 +105,6 @@ async function engineAt(connectionString: string): Promise<Engine> {
   const { default: pg } = await import('pg').catch((cause: unknown) => {
     throw new Error('FILES_DATABASE_URL needs the package pg; run "npm install pg"', { cause })
   })
-  return postgres(new pg.Pool({ connectionString }))
+  // The command may be installed anywhere.
+  return postgres(new pg.Pool({ connectionString }), { project: 'troupe files' })
 }

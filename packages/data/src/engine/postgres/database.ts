@@ -106,7 +106,12 @@ export class PostgresDatabase implements Database {
 
   constructor(
     queries: Queries,
-    options: Features & { readonly schema: string; readonly quoted: string; readonly locks: boolean },
+    options: Features & {
+      readonly schema: string
+      readonly quoted: string
+      readonly locks: boolean
+      readonly project: string
+    },
     title: string,
     system: ActorSystem,
   ) {
@@ -120,7 +125,7 @@ export class PostgresDatabase implements Database {
     this.#locks = options.locks
     this.#parts = partsOf(options.quoted, options)
     this.#release = new SchemaRelease(queries, options.quoted, log)
-    this.#owner = new SchemaOwner(system, queries, options.quoted, title)
+    this.#owner = new SchemaOwner(system, queries, options.quoted, title, options.project)
   }
 
   /** Protocols and paths travel as JSON, because `text` rejects NUL. */

@@ -1,5 +1,5 @@
 /*
- * The cluster that a schema belongs to: its name, and digests of its secrets.
+ * The cluster that a schema belongs to: its name, and digests of its secrets. With the default name and no secret, also its project.
  *
  * The record is a row of `troupe_registrations` with an empty uid and version 0. So it needs no DDL, and no release reads it as a
  * registration or deletes it.
@@ -12,6 +12,7 @@ import type { Queries } from './queries.ts'
 interface Owner {
   readonly cluster: string
   readonly secrets: readonly string[]
+  readonly project?: string
 }
 
 /** Keeps one node away from the schema of another cluster, whether or not that cluster runs. */
@@ -20,17 +21,21 @@ export class SchemaOwner {
   readonly #queries: Queries
   readonly #schema: string
   readonly #title: string
+  readonly #project: string
   readonly #own: Owner
   /** Whether the record is that of this node. Until then, each heartbeat repeats the check. */
   isRecorded = false
 
   /** @param schema a quoted identifier */
-  constructor(system: ActorSystem, queries: Queries, schema: string, title: string) {
+  constructor(system: ActorSystem, queries: Queries, schema: string, title: string, project: string) {
     this.#system = system
     this.#queries = queries
     this.#schema = schema
     this.#title = title
-    this.#own = internalsOf(system).credentials
+    this.#project = project
+    const { cluster, secrets } = internalsOf(system).credentials
+    const isAnonymous = cluster === 'default' && secrets.length === 0
+    this.#own = { cluster, secrets, ...(isAnonymous && { project }) }
   }
 
   /**
@@ -46,6 +51,13 @@ export class SchemaOwner {
       const owner: Owner = stored === null ? { cluster: this.#own.cluster, secrets: [] } : JSON.parse(stored)
       if (owner.cluster !== this.#own.cluster)
         throw this.#refusal(`the cluster ${JSON.stringify(owner.cluster)}, not to ${JSON.stringify(this.#own.cluster)}`)
+      if (owner.project !== undefined && owner.project !== this.#project) {
+        const [theirs, ours] = [JSON.stringify(owner.project), JSON.stringify(this.#project)]
+        throw this.#refusal(
+          `the project ${theirs}, not to ${ours}`,
+          `the option { project: ${theirs} } if it is part of that project`,
+        )
+      }
       const hasProof = owner.secrets.some((secret) => this.#own.secrets.includes(secret))
       if (owner.secrets.length > 0 && !hasProof) throw this.#refusal('a cluster with another secret')
       this.isRecorded = stored === own
@@ -57,9 +69,9 @@ export class SchemaOwner {
     }
   }
 
-  #refusal(owner: string): EngineError {
+  #refusal(owner: string, settings = "that cluster's settings"): EngineError {
     const handOver = `DELETE FROM ${this.#schema}.troupe_registrations WHERE uid = ''`
-    const wayOut = `give this program its own "schema", or that cluster's settings. To hand the data over, stop that cluster and run: ${handOver}`
+    const wayOut = `give this program its own "schema", or ${settings}. To hand the data over, stop that cluster and run: ${handOver}`
     return new EngineError('schema', `${this.#title} belongs to ${owner}; ${wayOut}`)
   }
 }

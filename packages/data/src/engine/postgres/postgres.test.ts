@@ -106,10 +106,10 @@ async function databaseOf(t, schema, pool = poolOf()) {
 }
 
 /** Uses a schema as a node with these options would at its start. */
-async function openAs(t, schema, options) {
+async function openAs(t, schema, { project, ...options }) {
   const system = await createSystem({ name: 'a', log: false, ...options })
   t.teardown(() => system.stop())
-  const database = postgres(admin, { schema, ...PATIENT }).connect(system)
+  const database = postgres(admin, { schema, ...PATIENT, ...(project && { project }) }).connect(system)
   await database.open('carts', 1, 'entities')
   return { system, database }
 }
@@ -125,6 +125,23 @@ quickTest('a schema refuses another cluster or secret, until its owner is delete
   await admin.query(/DELETE .*/.exec(message)[0])
   await t.notThrowsAsync(openAs(t, schema, { secret: NEW }))
 })
+
+quickTest(
+  'a schema without a secret and a name of its cluster refuses another project, also with a secret',
+  async (t) => {
+    const schema = newSchema()
+    await openAs(t, schema, { project: 'shop' })
+    const message = /belongs to the project "shop", not to "blog".*project: "shop"/
+    for (const secret of [undefined, OLD])
+      await t.throwsAsync(openAs(t, schema, { project: 'blog', secret }), { message })
+    await t.throwsAsync(openAs(t, schema, {}), { message: /belongs to the project "shop"/ })
+    await openAs(t, schema, { project: 'shop', secret: OLD })
+    await t.notThrowsAsync(openAs(t, schema, { project: 'a script of the shop', secret: OLD }))
+
+    const named = newSchema()
+    for (const project of ['shop', 'a script of the shop']) await openAs(t, named, { project, cluster: 'shop' })
+  },
+)
 
 slowTest('the owner of a schema can add a secret, and rotate it', async (t) => {
   const schema = newSchema()

@@ -5,6 +5,7 @@ import type { Engine } from '../engine.ts'
 import { Outbox, POLL_MS } from '../outbox.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { PostgresDatabase } from './database.ts'
+import { projectOf } from './project.ts'
 import { ONE_HOST, type PostgresPool, Queries } from './queries.ts'
 import { type Features, scriptOf } from './schema.ts'
 import { methodOf, type SqlTransaction } from './transaction-client.ts'
@@ -14,6 +15,8 @@ export type { PostgresPool, SqlTransaction }
 export interface PostgresOptions {
   /** The schema of Troupe's tables, which is created if it is missing. It belongs to the first cluster that uses it. Default `troupe`. */
   readonly schema?: string
+  /** Owns the schema if the nodes have no secret and no `cluster`. Default: the `name` in the program's `package.json`, or else its folder's. */
+  readonly project?: string
   /** The shards of a lost node move after this time, or as soon as the database sees its connections end. Default 5,000. */
   readonly leaseMs?: number
   /** The deadline of each query, including the wait for a connection. Default 5,000. */
@@ -56,13 +59,14 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
   checkOptions('postgres', options, {
     connections: is.integer(1),
     schema: is.string,
+    project: is.string,
     leaseMs: is.number(100, 3_600_000),
     timeoutMs: is.number(1),
     outboxPollMs: is.number(1, 3_600_000),
     ...featureChecks(options),
   })
   const { schema = 'troupe', leaseMs = 5_000, timeoutMs = 5_000, outboxPollMs = POLL_MS } = options
-  const { outbox, overloads, views } = options
+  const { outbox, overloads, views, project = projectOf(process.argv[1]) } = options
   const quoted = quotedSchema('postgres', schema)
   const name = `PostgreSQL schema "${schema}"`
   // A pool that closes its connections between two heartbeats would make a running node look disconnected.
@@ -80,7 +84,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
     connect: (system) =>
       new PostgresDatabase(
         new Queries(system, pool, name, timeoutMs),
-        { schema, quoted, outbox, overloads, views, locks },
+        { schema, quoted, outbox, overloads, views, locks, project },
         name,
         system,
       ),
