@@ -1,6 +1,19 @@
 // Generated programs with random rules, routers and kinds of actors, and callers that try every message on every receiver.
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
-import { actor, alwaysResume, exposed, forClients, protocol, SeededRandom } from '@troupe/core'
+import {
+  actor,
+  alwaysResume,
+  createSystem,
+  exposed,
+  forClients,
+  protocol,
+  ReplyError,
+  SeededRandom,
+} from '@troupe/core'
+import { createSystem as createClient } from '@troupe/core/client'
 import { singleton } from '@troupe/core/cluster'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity } from '@troupe/data'
@@ -9,8 +22,9 @@ import { balancer, group, LeastConnections, node, pool, RoundRobin } from '@trou
 import { cache, MemoryStore } from '@troupe/strategies/caching'
 import { activePassive, lease } from '@troupe/strategies/failover'
 import { replicaGroup, replicated } from '@troupe/strategies/replication'
-import { times } from '@troupe/test-tools/slow-suite'
+import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
+import { webSocketTransport } from '@troupe/transport-ws'
 import { FinalError, queue, queueOf, workflow, workflows, workflowsOf } from '@troupe/workflows'
 import { queue as clientQueue, workflows as clientWorkflows } from '@troupe/workflows/client'
 import test from 'ava'
@@ -27,6 +41,7 @@ const ANSWERS = {
   throw: 'hidden',
   overload: 'hidden',
   reject: 'hidden',
+  settle: 'hidden',
   refuse: 'meant',
   quote: 'meant',
   throwMeant: 'meant',
@@ -39,6 +54,9 @@ const TYPES = ['room', 'vault']
 const [Lobby, Refuser, Order] = ['lobby', 'refuser', 'order'].map((id) => protocol(id))
 const ACTIONS = ['start', 'read', 'signal:pay', 'cancel']
 const LEAVES = ['plain', 'thread', 'replicated', 'child', 'remote', 'entity', 'pool', 'node', 'singleton', 'standby']
+const PATIENT = { timeoutMs: 60_000 }
+/** A page waits for a server that exposes the type, however long it may. */
+const IN_VAIN = { timeoutMs: 100 }
 const ROUTERS = ['balancer', 'group', 'counting group']
 
 function generate(seed) {
@@ -119,6 +137,12 @@ function handlersOf(ctx, reached, refuser) {
     throw: () => raise(new Error(SECRET)),
     overload: () => raise(Object.assign(new Error(SECRET), { code: 'OVERLOADED' })),
     reject: () => reject(new Error(SECRET)),
+    settle() {
+      if (refuser === null) return { error: new ReplyError(SECRET, 'Error', null) }
+      return refuser()
+        .ask('throw')
+        .catch((error) => ({ error }))
+    },
     refuse: () => refuse(new Error(MEANT)),
     quote: () => (refuser === null ? refuse(new Error(MEANT)) : refuser().ask('refuse').catch(refuse)),
     throwMeant: () => raise(forClients(new Error(MEANT))),
@@ -131,55 +155,130 @@ function handlersOf(ctx, reached, refuser) {
   return Object.fromEntries(MESSAGES.map((name) => [name, recording(name)]))
 }
 
-async function deploy(world, program, reached, logged) {
+/** Nodes and pages on virtual time. HTTP requests go straight to the handler. */
+class SimulatedNetwork {
+  constructor(seed) {
+    this.world = new World({ seed, mode: 'fifo', turnLimitMs: 60_000, trap: false })
+  }
+
+  /** @param program gets the name of a node, and the function that creates its system */
+  async start(names, program) {
+    for (const name of names)
+      this.world.add(name, (machine) =>
+        program(name, (options) => machine.createSystem({ seeds: machine.others, ...options })),
+      )
+    await this.world.start()
+    await this.world.advance(5_000)
+  }
+
+  async clientsOf(system, token) {
+    let page = null
+    const create = async (machine) => (page = await machine.createClient({ seeds: [system.address], token }))
+    this.world.add(token, create, true)
+    await this.during(this.world.boot(token))
+    const handler = httpHandler(system)
+    const fetch = (url, init) => handler.fetch(new Request(url, init))
+    return { page, http: httpClient('http://app.example/troupe', { token, fetch }) }
+  }
+
+  threaded = (definition) => threaded(import.meta.url, definition)
+  during = (work) => this.world.during(work, 300_000)
+  until = () => this.world.advance(3_000)
+  stop() {}
+}
+
+/** Nodes and pages on WebSockets, and HTTP clients on sockets. */
+class RealNetwork {
+  #servers = new Map()
+  #systems = []
+
+  async start(names, program) {
+    for (const name of names)
+      await program(name, async (options) => {
+        const server = createServer().listen(0, '127.0.0.1')
+        await once(server, 'listening')
+        const transport = webSocketTransport({ port: 0, clients: { server } })
+        const patient = { secret: 'a secret of all the nodes', askTimeoutMs: PATIENT.timeoutMs }
+        const system = await createSystem({ name, transport, ...patient, ...options })
+        server.on('request', httpHandler(system).node)
+        if (this.#systems.length > 0) await system.connect(this.#systems[0].address)
+        this.#servers.set(system, server)
+        this.#systems.push(system)
+        return system
+      })
+  }
+
+  async clientsOf(system, token) {
+    const host = `127.0.0.1:${this.#servers.get(system).address().port}`
+    const options = { name: token, token, log: false, askTimeoutMs: PATIENT.timeoutMs }
+    const page = await createClient({ ...options, transport: webSocketTransport(), seeds: [`ws://${host}/troupe`] })
+    this.#systems.push(page)
+    return { page, http: httpClient(`http://${host}/troupe`, { token }) }
+  }
+
+  /** A real thread could not record what has reached it. */
+  threaded = (definition) => definition
+  during = (work) => work
+
+  /** Gives up in silence, because the comparison that follows names what is missing. */
+  async until(holds) {
+    const endMs = performance.now() + PATIENT.timeoutMs
+    while (!holds() && performance.now() < endMs) await sleep(10)
+  }
+
+  async stop() {
+    await Promise.all(this.#systems.map((system) => system.stop()))
+    for (const server of this.#servers.values()) server.close().closeAllConnections()
+  }
+}
+
+async function deploy(network, program, reached, logged) {
   const nodes = new Map()
-  for (const name of ['a', 'b'])
-    world.add(name, async (machine) => {
-      const system = await machine.createSystem({
-        seeds: machine.others,
-        membership: { minMembers: 2, foundAfterMs: 100 },
-        admit: ({ token }) => ({ id: token }),
-        expose: exposeOf(program),
-        clientRate: false,
-        log: (_level, _path, line, error) => void logged.push(`${line} ${inspect(error)}`),
-      })
-      const refuser = () => system.findAll(Refuser).find(({ nodeUid }) => nodeUid !== system.uid)
-      const handlers = (ctx) => handlersOf(ctx, reached, refuser)
-      const definitionOf = (id) => actor(protocol(id), handlers, { supervise: alwaysResume })
-      system.register(Refuser, system.spawn(actor(Refuser, (ctx) => handlersOf(ctx, new Set(), null))))
-      const withState = (ctx) => {
-        const state = ctx.state({ opened: 0 })
-        return { ...handlers(ctx), open: () => ++state.opened }
-      }
-      const stored = { inMemory: true, shards: 2 }
-      const types = new Map(TYPES.map((type) => [type, entities(system, entity(protocol(type), withState), stored)]))
-      const order = workflow(Order, async () => {
-        throw new FinalError(SECRET)
-      })
-      const runs = workflows(system, order, stored)
-      queue(system, 'mails', { inMemory: true }).work((attempt) => void reached.add(attempt))
-      const idOf = (leaf) => program.receivers.find((receiver) => receiver.leaf === leaf).id
-      system.register(protocol('far'), system.spawn(definitionOf(idOf('remote'))))
-      const single = singleton(system, { name: 'single', service: () => definitionOf(idOf('singleton')) })
-      const board = replicated(protocol(idOf('replicated')), (ctx) => {
-        ctx.state({})
-        return handlersOf(null, reached, null)
-      })
-      const replicas = replicaGroup(system, board, { copies: 2, inMemory: true })
-      nodes.set(name, { system, definitionOf, types, runs, single, replicas })
+  await network.start(['a', 'b'], async (name, create) => {
+    const system = await create({
+      membership: { minMembers: 2, foundAfterMs: 100 },
+      admit: ({ token }) => ({ id: token }),
+      expose: exposeOf(program),
+      clientRate: false,
+      log: (_level, _path, line, error) => void logged.push(`${line} ${inspect(error)}`),
     })
-  await world.start()
-  await world.advance(5_000)
+    const refuser = () => system.findAll(Refuser).find(({ nodeUid }) => nodeUid !== system.uid)
+    const handlers = (ctx) => handlersOf(ctx, reached, refuser)
+    const definitionOf = (id) => actor(protocol(id), handlers, { supervise: alwaysResume })
+    system.register(Refuser, system.spawn(actor(Refuser, (ctx) => handlersOf(ctx, new Set(), null))))
+    const withState = (ctx) => {
+      const state = ctx.state({ opened: 0 })
+      return { ...handlers(ctx), open: () => ++state.opened }
+    }
+    const stored = { inMemory: true, shards: 2 }
+    const types = new Map(TYPES.map((type) => [type, entities(system, entity(protocol(type), withState), stored)]))
+    const order = workflow(Order, async () => {
+      throw new FinalError(SECRET)
+    })
+    const runs = workflows(system, order, stored)
+    queue(system, 'mails', { inMemory: true }).work((attempt) => void reached.add(attempt))
+    const idOf = (leaf) => program.receivers.find((receiver) => receiver.leaf === leaf).id
+    system.register(protocol('far'), system.spawn(definitionOf(idOf('remote'))))
+    const single = singleton(system, { name: 'single', service: () => definitionOf(idOf('singleton')) })
+    const board = replicated(protocol(idOf('replicated')), (ctx) => {
+      ctx.state({})
+      return handlersOf(null, reached, null)
+    })
+    const replicas = replicaGroup(system, board, { copies: 2, inMemory: true })
+    nodes.set(name, { system, definitionOf, types, runs, single, replicas })
+  })
+  const hasBoth = ({ system }) => [Refuser, protocol('far')].every((token) => system.findAll(token).length === 2)
+  await network.until(() => nodes.values().every(hasBoth))
   return nodes
 }
 
 /** Spawns the receivers on the server. */
-async function refsOf({ receivers }, { system, definitionOf, types, single, replicas }, reached) {
+async function refsOf(network, { receivers }, { system, definitionOf, types, single, replicas }, reached) {
   const leaves = {
     plain: ({ id }) => system.spawn(definitionOf(id)),
     thread({ id }) {
       const definition = actor(protocol(id), (ctx) => handlersOf(ctx, reached, null), { supervise: alwaysResume })
-      return system.spawn(threaded(import.meta.url, definition))
+      return system.spawn(network.threaded(definition))
     },
     replicated: () => replicas,
     child: ({ id }) => system.spawn(actor('parent', (ctx) => ({ get: () => ctx.spawn(definitionOf(id)) }))).ask('get'),
@@ -215,17 +314,18 @@ async function refsOf({ receivers }, { system, definitionOf, types, single, repl
   return refs
 }
 
-async function check(t, seed) {
+async function check(t, seed, network) {
   const program = generate(seed)
-  const world = new World({ seed, mode: 'fifo', turnLimitMs: 60_000, trap: false })
   const [reached, logged] = [new Set(), []]
-  const during = (work) => world.during(work, 300_000)
-  const nodes = await deploy(world, program, reached, logged)
+  const { during } = network
+  const nodes = await deploy(network, program, reached, logged)
   const { system, runs } = nodes.get(program.server)
-  const refs = await during(refsOf(program, nodes.get(program.server), reached))
+  const refs = await during(refsOf(network, program, nodes.get(program.server), reached))
   system.register(Lobby, system.spawn(actor(Lobby, () => ({ refs: () => refs }))))
   for (const key of CALLERS) await during(runs.start(key))
-  await world.advance(3_000)
+  await during(Promise.allSettled(CALLERS.map((key) => runs.get(key).result(PATIENT))))
+  await during(Promise.all(refs.map((ref) => ref.ask('read', null))))
+  reached.clear()
 
   const addresses = [...nodes.values()].map((one) => one.system.address)
   const answerOf = (error) => {
@@ -233,7 +333,9 @@ async function check(t, seed) {
     if ([SECRET, ...addresses].some((secret) => text.includes(secret))) return `leak: ${text}`
     if (text.includes(MEANT)) return 'meant'
     const id = /under the id ([\w-]+)/.exec(text)?.[1]
-    if (id !== undefined) return logged.some((line) => line.includes(id) && line.includes(SECRET)) ? 'hidden' : text
+    // Over HTTP, an answer that contains an error fails.
+    const isLogged = (line) => line.includes(id) && (line.includes(SECRET) || line.includes('has no JSON form'))
+    if (id !== undefined) return logged.some(isLogged) ? 'hidden' : text
     return /ACCESS_DENIED|NOT_FOUND|ASK_NOT_SENT/.test(text) ? 'denied' : text
   }
   const [answers, expected, listed, pending] = [{}, {}, [], []]
@@ -243,27 +345,25 @@ async function check(t, seed) {
     const sent = send(name)
     if (answer === null) return
     expected[name] = isListed ? answer : 'denied'
-    pending.push(sent.then(() => 'value', answerOf).then((got) => (answers[name] = got)))
+    pending.push(
+      sent
+        .then((value) => (value?.error instanceof Error ? answerOf(value) : 'value'), answerOf)
+        .then((got) => (answers[name] = got)),
+    )
   }
 
-  const handler = httpHandler(system)
   for (const caller of CALLERS) {
-    let page = null
-    const create = async (machine) => (page = await machine.createClient({ seeds: [system.address], token: caller }))
-    world.add(caller, create, true)
-    await during(world.boot(caller))
-    const given = await during(page.find(Lobby).then((lobby) => lobby.ask('refs')))
+    const { page, http } = await network.clientsOf(system, caller)
+    const given = await during(page.find(Lobby, PATIENT).then((lobby) => lobby.ask('refs')))
     t.false(addresses.some((address) => inspect([page.peers, given.map(String)]).includes(address)))
     for (const [index, receiver] of program.receivers.entries())
       for (const name of [...MESSAGES, '$report', '$status', '$add', 'unhandled']) {
         const what = `${caller}: ${name} to ${[receiver.leaf, ...receiver.routers].join(' behind a ')}`
         const isListed = reaches(program, receiver, caller, name)
-        attempt(what, isListed, ANSWERS[name], (id) => given[index].ask(name, id))
         attempt(`${what}, told`, isListed, null, (id) => given[index].tell(name, id))
+        attempt(what, isListed, ANSWERS[name], (id) => given[index].ask(name, id))
       }
 
-    const fetch = (url, init) => handler.fetch(new Request(url, init))
-    const http = httpClient('http://app.example/troupe', { token: caller, fetch })
     const overLink = {
       entities: (type) => clientEntities(page, type),
       workflows: (type) => clientWorkflows(page, type),
@@ -271,24 +371,30 @@ async function check(t, seed) {
     }
     for (const [way, client] of Object.entries({ link: overLink, http })) {
       const what = `${caller} by ${way}:`
+      const timeFor = (isExposed) => (isExposed || way === 'http' ? PATIENT : IN_VAIN)
       for (const key of CALLERS) {
         for (const [type, rule] of program.types)
           for (const name of MESSAGES) {
-            const send = (id) => client.entities(protocol(type)).get(key).ask(name, id)
+            const send = (id) =>
+              client
+                .entities(protocol(type))
+                .get(key)
+                .ask(name, id, timeFor(rule !== null))
             attempt(`${what} ${name} to ${type}/${key}`, permits(rule, caller, key, name), ANSWERS[name], send)
           }
         const orders = client.workflows(Order)
+        const time = timeFor(program.runs !== null)
         const hasEnded = (error) => /RUN_ENDED/.test(inspect(error, { depth: 10 })) || Promise.reject(error)
         const sends = {
-          start: () => orders.start(key),
+          start: () => orders.start(key, undefined, time),
           // Unlike `status`, `result` waits for a server that exposes the workflow.
           read: () =>
             orders
               .get(key)
-              .status()
+              .status(time)
               .then(() => orders.get(key).result()),
-          'signal:pay': () => orders.get(key).signal('pay').catch(hasEnded),
-          cancel: () => orders.get(key).cancel(),
+          'signal:pay': () => orders.get(key).signal('pay', undefined, time).catch(hasEnded),
+          cancel: () => orders.get(key).cancel(time),
         }
         for (const action of ACTIONS) {
           const [isListed, answer] = [
@@ -298,11 +404,13 @@ async function check(t, seed) {
           attempt(`${what} ${action} of run ${key}`, isListed, answer, sends[action], false)
         }
       }
-      attempt(`${what} a job`, permits(program.jobs, caller, '', 'add'), 'value', (id) => client.queue('mails').add(id))
+      const add = (id) => client.queue('mails').add(id, timeFor(program.jobs?.messages.includes('add')))
+      attempt(`${what} a job`, permits(program.jobs, caller, '', 'add'), 'value', add)
     }
   }
   await during(Promise.all(pending))
-  await world.advance(2_000)
+  await network.until(() => listed.every((name) => reached.has(name)))
+  await network.stop()
   const wrong = Object.entries(answers).filter(([name, answer]) => answer !== expected[name])
   t.deepEqual(wrong, [], `seed ${seed}`)
   t.deepEqual([...reached.symmetricDifference(new Set(listed))], [], `seed ${seed}`)
@@ -312,9 +420,26 @@ async function check(t, seed) {
 test('a client reaches exactly what the rules list, and reads only the errors that are meant for it', async (t) => {
   t.timeout(600_000)
   const seen = new Set()
-  for (let seed = 1; seed <= times(2, 200); seed++) for (const answer of await check(t, seed)) seen.add(answer)
+  for (let seed = 1; seed <= times(2, 200); seed++)
+    for (const answer of await check(t, seed, new SimulatedNetwork(seed))) seen.add(answer)
   t.deepEqual([...seen].sort(), ['denied', 'hidden', 'meant', 'value'])
 })
+
+async function checkOnSockets(t, firstSeed, lastSeed) {
+  for (let seed = firstSeed; seed <= lastSeed; seed++) {
+    t.timeout(300_000)
+    await check(t, seed, new RealNetwork())
+  }
+}
+
+slowTest('a client reaches exactly what the rules list, over WebSockets and HTTP [real time]', (t) =>
+  checkOnSockets(t, 1, 1),
+)
+
+slowTest(
+  'a client reaches exactly what the rules of further programs list, over WebSockets and HTTP [real time] [release]',
+  (t) => checkOnSockets(t, 2, times(5, 100)),
+)
 
 test("a client reads nothing that a cache's loader or a router's key function throws", async (t) => {
   const world = new World({ seed: 1 })
