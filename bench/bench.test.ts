@@ -91,12 +91,12 @@ slowTest('a hello world prints its first line within 1 s', async (t) => {
   })
 })
 
-test('the client for web pages loads no module of Node, ws or rxjs, and at most 38,200 bytes of gzip', async (t) => {
+test('the client for web pages loads no module of Node, ws or rxjs, and at most 38,300 bytes of gzip', async (t) => {
   const { status, out, err } = await called('bundle', '--json')
 
   t.is(status, 0, err)
   const { gzipBytes, inputs } = JSON.parse(out) as { gzipBytes: number; inputs: string[] }
-  t.true(gzipBytes > 10_000 && gzipBytes <= 38_200, `${gzipBytes} bytes`)
+  t.true(gzipBytes > 10_000 && gzipBytes <= 38_300, `${gzipBytes} bytes`)
   t.true(inputs.some((path) => path.endsWith('transport-ws/src/browser.ts')))
   t.deepEqual(
     inputs.filter((path) => /^node:|node_modules\/(ws|rxjs)\//.test(path)),

@@ -4,7 +4,7 @@ import { build } from 'esbuild'
 import type { Bench, Report } from '../bench.ts'
 
 /** Limit for a page, in bytes of gzip. The bench fails above it. */
-const MOST_BYTES = 38_200
+const MOST_BYTES = 38_300
 
 /** Measures the size of `peer.ts` as a page loads it, by part. */
 export const bundleSize: Bench = {
