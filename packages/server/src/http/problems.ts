@@ -1,16 +1,8 @@
 /** Turns errors into problem details (RFC 9457). */
 import { STATUS_CODES } from 'node:http'
 import { type ActorSystem, AskError, type AskOutcome, ReplyError, TroupeError } from '@troupe/core'
-import {
-  AccessError,
-  InternalError,
-  internalsOf,
-  isOverloaded,
-  isReplied,
-  isRetryable,
-  textsOf,
-  toError,
-} from '@troupe/core/internal'
+import { InternalError } from '@troupe/core/hooks/internal'
+import { AccessError, internalsOf, isOverloaded, isReplied, isRetryable, textsOf, toError } from '@troupe/core/internal'
 import { unmarked } from '@troupe/data/internal'
 import type { ResponseHeaders } from './exchange.ts'
 

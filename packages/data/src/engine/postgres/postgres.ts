@@ -1,11 +1,11 @@
 import { InvalidOptionError } from '@troupe/core'
+import { projectOf } from '@troupe/core/hooks/internal'
 import { checkOptions, is } from '@troupe/core/internal'
 import { membershipOf } from '../breakers.ts'
 import type { Engine } from '../engine.ts'
 import { Outbox, POLL_MS } from '../outbox.ts'
 import { PostgresCallWriter } from './call-writer.ts'
 import { PostgresDatabase } from './database.ts'
-import { projectOf } from './project.ts'
 import { ONE_HOST, type PostgresPool, Queries } from './queries.ts'
 import { type Features, scriptOf } from './schema.ts'
 import { methodOf, type SqlTransaction } from './transaction-client.ts'
@@ -66,7 +66,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
     ...featureChecks(options),
   })
   const { schema = 'troupe', leaseMs = 5_000, timeoutMs = 5_000, outboxPollMs = POLL_MS } = options
-  const { outbox, overloads, views, project = projectOf(process.argv[1]) } = options
+  const { outbox, overloads, views, project = projectOf() } = options
   const quoted = quotedSchema('postgres', schema)
   const name = `PostgreSQL schema "${schema}"`
   // A pool that closes its connections between two heartbeats would make a running node look disconnected.

@@ -1,14 +1,15 @@
-import { existsSync, readFileSync, statSync } from 'node:fs'
-import { basename, dirname, join, resolve, sep } from 'node:path'
-
 /**
  * Names the project of a program, equally on each machine: the `name` of the nearest `package.json` that has one. Without one, the name of
  * the project's folder stands in, as in npm.
  *
- * @param script the main script; the working directory stands in for a missing one
+ * @param script default: the main script, or else the working directory
  */
-export function projectOf(script: string | undefined): string {
-  const folder = script === undefined ? process.cwd() : folderOf(resolve(script))
+export function projectOf(script: string = process.argv[1] ?? '.'): string {
+  const { existsSync, statSync } = process.getBuiltinModule('node:fs')
+  const { basename, dirname, join, resolve, sep } = process.getBuiltinModule('node:path')
+  // With `node .`, the script is a folder.
+  const isFolder = existsSync(script) && statSync(script).isDirectory()
+  const folder = resolve(isFolder ? script : dirname(script))
   // A framework or a test runner starts the program from the project's `node_modules`.
   const [start] = `${folder}${sep}`.split(`${sep}node_modules${sep}`)
   let root: string | undefined
@@ -21,14 +22,9 @@ export function projectOf(script: string | undefined): string {
   }
 }
 
-/** With `node .`, the script is a folder. */
-function folderOf(script: string): string {
-  return existsSync(script) && statSync(script).isDirectory() ? script : dirname(script)
-}
-
 function nameIn(file: string): string | null {
   try {
-    const { name } = JSON.parse(readFileSync(file, 'utf8'))
+    const { name } = JSON.parse(process.getBuiltinModule('node:fs').readFileSync(file, 'utf8'))
     return typeof name === 'string' ? name : null
   } catch {
     // The file is missing, unreadable or no manifest.
