@@ -169,7 +169,7 @@ const FLOORS: Readonly<Record<string, Floors>> = {
     ['local'],
     ['keyspace'],
     ['entities'],
-    ['dropped'],
+    ['dropped', 'groups'],
     ['backup'],
     ['store'],
     ['.'],

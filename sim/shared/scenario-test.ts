@@ -7,7 +7,7 @@ import { constantName } from '../../packages/cli/src/simulation/scenario-file.ts
 
 /** The scenarios of data, workflows, queues and the whole path. */
 const WITH_STORE =
-  /^(bad-day|entit|job-programs|keyspace|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|run-programs|whole-path|workflows)/
+  /^(bad-day|entit|job-programs|keyspace|listed-groups|operator-mistakes|outbox|queues|quiet-failures|rewind-engine|run-programs|whole-path|workflows)/
 
 /** Seeds for each test. Those of the gate are the first ones of the slow suite. `npm run sim -- pair-order --seeds 1000` runs more. */
 export function seedsOf(name: string): number {

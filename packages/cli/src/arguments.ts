@@ -181,8 +181,8 @@ function addMaintenanceCommands(cli: Invocation): void {
 function addBackupCommands(cli: Invocation): void {
   querying(cli, 'backup [file]', 'back up all keyspaces and entities, to a file or standard output')
     .option('--timeout <seconds>', 'how long to wait for the shards, default 30')
-    .option('--omit <names>', 'comma-separated keyspaces and entity types to leave out')
-    .option('--group <name>', 'back up this replica group instead')
+    .option('--omit <names>', 'comma-separated types to leave out, and group:NAME for a replica group')
+    .option('--group <name>', 'back up only this replica group')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       cli.status = await (await import('./commands/backup.ts')).backup(file, options, cli.terminal)
     })
@@ -190,7 +190,7 @@ function addBackupCommands(cli: Invocation): void {
     .option('--check', 'only verify it; no cluster is needed')
     .option('--entity <type/key>', 'restore only this entity, into a running cluster')
     .option('--before <time>', 'with --entity and without a file: use the last scheduled backup before this time')
-    .option('--group <name>', 'restore this replica group instead, from its own backup')
+    .option('--group <name>', 'restore only this replica group')
     .option('--force', 'with --group: replace a state that has writes')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       cli.status = await (await import('./commands/backup.ts')).restore(file, options, cli.terminal)

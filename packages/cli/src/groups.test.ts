@@ -80,7 +80,10 @@ for (const [where, zones] of [
       t.true(metrics.includes(`troupe_group_${line}`), line)
     t.is(/replica group sum .*losing zone . would stop it/.test((await troupe('status')).out), zones !== undefined)
 
-    if (zones !== undefined) t.regex((await troupe('backup', 'store.backup')).err, /omits replica groups: sum/)
+    if (zones !== undefined) {
+      t.regex((await troupe('backup', 'store.backup')).out, /rows \(1 row\), replica group sum \(\d+ bytes\)/)
+      t.regex((await troupe('restore', '--group', 'sum', '--check', 'store.backup')).out, /intact.* replica group sum/)
+    }
 
     const [removed, kept] = await holders()
     t.regex((await troupe('remove', removed)).out, /has no replicas/)

@@ -204,8 +204,6 @@ export class Actions {
         ? this.#onGroups(path, response, move)
         : this.#onStore(path, response, move)
     }
-    const groups = partsOf(this.#system).flatMap(({ kind, name }) => (kind === 'replicas' ? name : []))
-    if (path === '/backup' && groups.length > 0) response.setHeader('troupe-omitted-groups', groups.join(', '))
     return this.#onStore(path, response, async (store) => {
       if (path === '/backup') return sendBackup(store.backup({ timeoutMs, omit }), response)
       if (path === '/compact') return store.compact({ timeoutMs })

@@ -1,6 +1,7 @@
 // For the console, the command, the server and workflows: these may change with any version.
 
 export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
+export { groupIn } from './backup/format.ts'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
 export {
@@ -23,6 +24,7 @@ export { Subscription } from './entities/live/subscription.ts'
 export { nextTime } from './entities/turn/schedule.ts'
 export { outsideOfShards } from './shards/busy-time.ts'
 export { clusterRelease } from './shards/cluster-release.ts'
+export { groupNamed } from './shards/group-marks.ts'
 export type { ReleaseStatus } from './shards/status.ts'
 export { releaseBeside } from './shards/status.ts'
 export { isRelease } from './shards/versions.ts'

@@ -14,7 +14,7 @@ import {
   type RestoredEntity,
   readFolders,
 } from '@troupe/data'
-import { checkGroupBackup, type GroupBackupSummary } from '@troupe/data/internal'
+import { checkGroupBackup, type GroupBackupSummary, groupIn } from '@troupe/data/internal'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, escaped, plain, type Terminal, table } from '../terminal.ts'
@@ -92,7 +92,12 @@ async function restoreGroup(
     throw new CommandError('--entity and --before do not apply to a replica group.', CALLED_WRONGLY)
   const chunks = await read(file, terminal)
   if (options.check)
-    return reportGroup('The backup is intact. It has', await checkGroupBackup(chunks), options, terminal.out)
+    return reportGroup(
+      'The backup is intact. It has',
+      await checkGroupBackup(groupIn(group, chunks)),
+      options,
+      terminal.out,
+    )
   const query = new URLSearchParams({ group, force: String(options.force === true) })
   try {
     const summary = await new ConsoleClient(options, terminal).upload(`/restore-group?${query}`, chunks)
@@ -210,11 +215,6 @@ async function* download(options: BackupCommandOptions, terminal: Terminal): Chu
   const { group } = options
   const path = group === undefined ? '/backup' : '/backup-group'
   const chunks = await new ConsoleClient(options, terminal, timeoutMs).download(path, { timeoutMs, omit, group })
-  const omitted = chunks.headers['troupe-omitted-groups']
-  if (omitted !== undefined)
-    terminal.err(
-      `Warning: this omits replica groups: ${plain(String(omitted))}. Save each with "troupe backup --group NAME".`,
-    )
   try {
     yield* chunks
   } catch (error) {
@@ -335,10 +335,17 @@ function report(
   { json }: BackupCommandOptions,
   print: (text: string) => void,
 ): void {
-  const { atMs, keyspaces } = summary
+  const { atMs, keyspaces, groups = [], skippedGroups = [] } = summary
   const counts = keyspaces.map(({ name, rows }) => `${plain(name)} (${rows} ${rows === 1 ? 'row' : 'rows'})`)
+  for (const { name, bytes } of groups)
+    if (!skippedGroups.includes(name)) counts.push(`replica group ${plain(name)} (${bytes} bytes)`)
   const time = atMs === null ? '' : `, as of ${new Date(atMs).toISOString()}`
-  print(json ? JSON.stringify(summary) : `${what} ${counts.join(', ')}${time}.`)
+  print(json ? JSON.stringify(summary) : `${what} ${counts.join(', ') || 'no data'}${time}.`)
+  if (json) return
+  for (const name of skippedGroups.map((name) => plain(name)))
+    print(
+      `No node runs replica group ${name}. Deploy a program with it, and then run "troupe restore --group ${name}" on this backup.`,
+    )
 }
 
 function reportGroup(

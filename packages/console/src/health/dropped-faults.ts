@@ -1,3 +1,4 @@
+import { groupNamed } from '@troupe/data/internal'
 import type { Fault, FaultKind } from './fault.ts'
 import { absenteesOf, failingRequests } from './store-faults.ts'
 import { keyspacesOf, keyspacesOn, type Survey } from './survey.ts'
@@ -62,7 +63,19 @@ function droppedFromMemory(survey: Survey): readonly string[] {
   })
 }
 
+function faultOfGroup(subject: string): Fault {
+  return {
+    severity: 'warning',
+    kind: 'type-dropped',
+    subject,
+    cause: `no program opens the replica group ${subject}, so its state is neither repaired nor backed up`,
+    remedy: `run "troupe delete-group ${subject} --yes" if its state is obsolete; otherwise keep all folders, and deploy a program that opens it`,
+  }
+}
+
 function faultOf(subject: string, atRisk: readonly Report[]): Fault {
+  const group = groupNamed(subject)
+  if (group !== null) return faultOfGroup(group)
   const remedy = `run "troupe delete-type ${subject}" if its data is obsolete, or deploy a program that opens it`
   const what = `no program opens the stored type ${subject}`
   const report = atRisk.find(({ name }) => name === subject)

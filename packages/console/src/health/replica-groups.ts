@@ -12,9 +12,10 @@ export function replicaGroupsOf({ nodes }: Survey): ReadonlyMap<string, ReplicaG
 }
 
 export function replicaGroupFaults(survey: Survey): readonly Fault[] {
-  return [...replicaGroupsOf(survey)].flatMap(([subject, { problem, replicas, copies }]): Fault[] => {
+  return [...replicaGroupsOf(survey)].flatMap(([subject, { problem, replicas, copies, isLost }]): Fault[] => {
+    const kind = isLost === true ? 'type-lost' : 'no-quorum'
     if (problem !== null)
-      return [{ severity: 'critical', kind: 'no-quorum', subject, ...explained(problem, 'see the logs of its nodes') }]
+      return [{ severity: 'critical', kind, subject, ...explained(problem, 'see the logs of its nodes') }]
     const current = replicas.filter(({ state }) => state === 'current').length
     if (current >= copies) return []
     const cause = `replica group "${subject}" has ${current} of ${copies} current replicas`

@@ -361,6 +361,29 @@ test('a timeout behind a long round trip names overload as a possible cause', as
   )
 })
 
+test('a replica group is type-dropped while no program opens it, and type-lost without its files (O9)', async (t) => {
+  let isOpen = true
+  const machine = () => ({ apply() {}, snapshot: () => null, restore() {} })
+  const { world, on, faults } = await start(
+    ['a'],
+    (system) => isOpen && replicaGroup(system, 'board', machine, { copies: 1 }),
+  )
+  await world.during(on.a.ask('write'))
+  const afterRestart = async () => {
+    await world.advance(2_000)
+    world.crash('a')
+    world.setFiles('a', new Map([...world.files('a')].filter(([name]) => !name.startsWith('replicas-'))))
+    await world.during(world.boot('a'))
+    await world.advance(8_000)
+    return (await faults('a')).map(({ severity, kind, remedy }) => [severity, kind, /delete-group board/.test(remedy)])
+  }
+
+  isOpen = false
+  t.deepEqual(await afterRestart(), [['warning', 'type-dropped', true]])
+  isOpen = true
+  t.deepEqual(await afterRestart(), [['critical', 'type-lost', true]])
+})
+
 test('a queue whose only replica is gone is the fault type-lost, whose command ends it while the nodes run (law 2)', async (t) => {
   const done = []
   const { world, on, faults } = await start([...'abc'], (system, name) => {

@@ -4,7 +4,7 @@
  */
 
 import { type ActorSystem, AskError } from '@troupe/core'
-import { checkOptions, is, retry, statusParts, warnLimited } from '@troupe/core/internal'
+import { checkOptions, is, retry } from '@troupe/core/internal'
 import { untilKept } from '../dropped/node.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'
@@ -12,18 +12,20 @@ import type { ShardView } from '../local/views.ts'
 import { answerOf, BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
+import { groupNamed } from '../shards/group-marks.ts'
 import { UNNAMED } from '../shards/versions.ts'
 import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
 import { backUpEngine } from './engine-backup.ts'
 import { withoutForgottenRows } from './forgotten-rows.ts'
-import { type BackupHead, type SavedKeyspace, type ScheduleNotes, writeBackup } from './format.ts'
+import type { BackupHead, SavedKeyspace, ScheduleNotes } from './format.ts'
+import { GroupBackup } from './group-backup.ts'
 import { AGENT, type Agent, answersOf, areEmpty, nameAt, survey } from './survey.ts'
 
 export interface BackupOptions {
   /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */
   readonly timeoutMs?: number
-  /** The names of keyspaces and entity types to omit. Default: none, and a backup that would lack data fails. */
+  /** The names of keyspaces and entity types to omit, and `group:NAME` for a replica group. Default: none, and a backup that would lack data fails. */
   readonly omit?: readonly string[]
 }
 
@@ -55,14 +57,13 @@ export async function* backup(
   notes: ScheduleNotes = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   checkOptions('backup', options, { timeoutMs: is.number(1), omit: areNames })
-  const { timeoutMs = 30_000, omit = [] } = options
-  for (const { kind, name } of system.extension(statusParts))
-    if (kind === 'replicas')
-      warnLimited(system, `a backup does not include replica group "${name}"; save it with "troupe backup --group"`)
+  const { timeoutMs = 30_000 } = options
+  const omit = options.omit?.filter((name) => groupNamed(name) === null) ?? []
+  const groups = await GroupBackup.prepared(system, options.omit ?? [], timeoutMs)
   const { engine } = system.extension(localData)
-  if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit, notes)
+  if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit, notes, groups)
   await untilKept(system)
-  const { head, cut } = await consistentCut(system, timeoutMs, omit)
+  const { head, cut } = await consistentCut(system, timeoutMs, omit, groups.hasAny)
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
     const unread = cut.views.map((view) => ({ view, page: 0 }))
     while (unread.length > 0) {
@@ -73,7 +74,7 @@ export async function* backup(
     }
   }
   try {
-    yield* writeBackup(
+    yield* groups.writeWith(
       { ...head, ...notes, release: await releaseAfter(system, cut) },
       withoutForgottenRows(head, pages()),
     )
@@ -93,12 +94,17 @@ async function releaseAfter(system: ActorSystem, { views }: Cut): Promise<number
       'unavailable',
       'no backup was made: a node is not responding; check `troupe status`, and try again',
     )
-  return Math.max(...answers.flatMap(({ answer }) => answer.map(({ release = UNNAMED }) => release)))
+  return Math.max(UNNAMED, ...answers.flatMap(({ answer }) => answer.map(({ release = UNNAMED }) => release)))
 }
 
-async function consistentCut(system: ActorSystem, timeoutMs: number, omit: readonly string[]): Promise<Snapshot> {
+async function consistentCut(
+  system: ActorSystem,
+  timeoutMs: number,
+  omit: readonly string[],
+  mayBeEmpty: boolean,
+): Promise<Snapshot> {
   const cut = async (): Promise<Snapshot> => {
-    const result = await attempt(system, omit)
+    const result = await attempt(system, omit, mayBeEmpty)
     if (typeof result !== 'string') return result
     throw new BackupError('unavailable', `no backup was made: ${result}; check \`troupe status\`, and try again`)
   }
@@ -113,10 +119,12 @@ async function consistentCut(system: ActorSystem, timeoutMs: number, omit: reado
 }
 
 /** @returns the reason for a failure that may be temporary */
-async function attempt(system: ActorSystem, omit: readonly string[]): Promise<Snapshot | string> {
+async function attempt(system: ActorSystem, omit: readonly string[], mayBeEmpty: boolean): Promise<Snapshot | string> {
   const found = await survey(system, omit)
   if (typeof found === 'string') return found
   const { agents, keyspaces, empty } = found
+  if (keyspaces.length === 0 && !mayBeEmpty)
+    return `no keyspace or entity type is initialized${omit.length > 0 ? ' except omitted ones' : ''}`
   const missingIn = ({ views }: Cut): string[] =>
     keyspaces
       .map(({ name }) => name)

@@ -1,15 +1,41 @@
 import type { ActorSystem } from '@troupe/core'
 import { neverRefused } from '@troupe/core/internal'
+import { runningGroups } from '@troupe/strategies/internal'
 import { untilKept } from '../dropped/node.ts'
+import { groupList } from '../groups/group-list.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
 import type { Holdings } from '../rows/operations.ts'
 import { groupName } from '../shards/shard-map.ts'
 import { contentsOfEngine, type StoreContents } from './engine-backup.ts'
+import { stateOf } from './group-backup.ts'
 
 const ANSWER_MS = 3_000
 
+/** The contents of the store and of the replica groups. `hasRows` counts only the store. */
+export interface ClusterContents extends StoreContents {
+  /** Also false until there is a type or a group. */
+  readonly isComplete: boolean
+  readonly hasGroupWrites: boolean
+}
+
+export async function contentsOf(system: ActorSystem): Promise<ClusterContents> {
+  const ofStore = await contentsOfStore(system)
+  const names = await runningGroups(system)
+  const states = await Promise.all(names.map((name) => stateOf(system, name)))
+  const { engine, keyspaces } = system.extension(localData)
+  const hasTypes = ofStore.ids.length + (engine?.spaces ?? keyspaces).size > 0
+  const haveStarted = states.length > 0 && states.every((state) => state !== null && state.ids.length > 0)
+  return {
+    ...ofStore,
+    ids: [...ofStore.ids, ...states.flatMap((state) => state?.ids ?? []), ...system.extension(groupList).ids],
+    hasGroupWrites: states.some((state) => state?.hasWrites === true),
+    // A group that cannot start must not hold up the types.
+    isComplete: ofStore.isComplete && (hasTypes || haveStarted),
+  }
+}
+
 /** Asks the shards of all keyspaces that this node has joined. @param only the names of those that count on disks */
-export async function contentsOf(system: ActorSystem, only?: readonly string[]): Promise<StoreContents> {
+export async function contentsOfStore(system: ActorSystem, only?: readonly string[]): Promise<StoreContents> {
   const { engine, keyspaces } = system.extension(localData)
   if (engine !== null) return contentsOfEngine(engine, ANSWER_MS)
   await untilKept(system)
@@ -21,7 +47,7 @@ export async function contentsOf(system: ActorSystem, only?: readonly string[]):
     ids: joined.flatMap(({ map }) => map()?.id ?? []),
     hasRows: shards.some((holdings) => holdings !== null && holdings.rows > 0),
     isRestoring: shards.some((holdings) => holdings?.isRestoring === true),
-    isComplete: shards.length > 0 && !shards.includes(null),
+    isComplete: (shards.length > 0 || joined.length === 0) && !shards.includes(null),
   }
 }
 

@@ -4,7 +4,7 @@ import { partitionNamed } from '../dropped/strategies.ts'
 import { catalog } from '../embedded/folder/catalog.ts'
 import { localData } from '../local/local-data.ts'
 import { BackupError } from '../rows/errors.ts'
-import { contentsOf } from './contents.ts'
+import { contentsOfStore } from './contents.ts'
 import type { BackupHead } from './format.ts'
 
 /** The number of shards of a dropped type on disks. They split as it grows. */
@@ -21,7 +21,7 @@ export async function makeRoomForDropped(system: ActorSystem, head: BackupHead):
   const dropped = head.keyspaces.filter(({ name }) => !(engine?.spaces ?? keyspaces).has(name))
   if (dropped.length === 0) return []
   const names = head.keyspaces.map(({ name }) => name)
-  const { hasRows, isRestoring } = await contentsOf(system, names)
+  const { hasRows, isRestoring } = await contentsOfStore(system, names)
   if (hasRows && !isRestoring)
     throw new BackupError('has-data', 'nothing was restored: the cluster already has data; restore into a new cluster')
   if (engine !== null)

@@ -16,7 +16,9 @@ import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError, KeyspaceUnavailableError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { withoutForgottenRows } from './forgotten-rows.ts'
-import { type SavedKeyspace, type ScheduleNotes, writeBackup } from './format.ts'
+import type { SavedKeyspace, ScheduleNotes } from './format.ts'
+import type { GroupBackup } from './group-backup.ts'
+import type { GroupRestore } from './group-restore.ts'
 import {
   awaitRelease,
   type BackupSource,
@@ -45,6 +47,7 @@ export async function* backUpEngine(
   timeoutMs: number,
   omit: readonly string[],
   notes: ScheduleNotes,
+  groups: GroupBackup,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const { lease } = node
   const failed = (what: string) => (error: unknown) => {
@@ -67,7 +70,7 @@ export async function* backUpEngine(
         'unavailable',
         `no backup was made: "${closed.name}" is being restored; complete the restore first`,
       )
-    if (spaces.length === 0)
+    if (spaces.length === 0 && !groups.hasAny)
       throw new BackupError('unavailable', `no backup was made: ${lease.engine.name} has nothing to back up`)
     await warnOfOutbox(lease)
     const keyspaces = spaces.map(({ name, id, partition, revision }) => {
@@ -82,7 +85,7 @@ export async function* backUpEngine(
     })
     const list: Snapshot['list'] = (...values) => snapshot.list(...values).catch(failed('the backup is incomplete'))
     const head = { ...notes, atMs: Math.floor(lease.clock.wall()), keyspaces, release: snapshot.storedRelease }
-    yield* writeBackup(head, withoutForgottenRows(head, pagesIn({ spaces, list })))
+    yield* groups.writeWith(head, withoutForgottenRows(head, pagesIn({ spaces, list })))
   } finally {
     snapshot.release()
   }
@@ -118,7 +121,7 @@ export interface StoreContents {
   readonly hasRows: boolean
   /** Whether a restore has taken a shard out of service. */
   readonly isRestoring: boolean
-  /** Whether there are shards, and all have answered. */
+  /** Whether all shards have answered. */
   readonly isComplete: boolean
 }
 
@@ -131,7 +134,7 @@ export async function contentsOfEngine(node: EngineNode, timeoutMs: number): Pro
       const { spaces } = snapshot
       const hasRows = (await pagesIn(snapshot, 1).next()).done === false
       const isRestoring = spaces.some(({ isClosed }) => isClosed)
-      return { ids: spaces.map(({ id }) => String(id)), hasRows, isRestoring, isComplete: spaces.length > 0 }
+      return { ids: spaces.map(({ id }) => String(id)), hasRows, isRestoring, isComplete: true }
     } finally {
       snapshot.release()
     }
@@ -153,7 +156,12 @@ async function opened(node: EngineNode, except: readonly string[] = []): Promise
 }
 
 /** @param timeoutMs how long each step is retried */
-export async function restoreEngine(node: EngineNode, backup: BackupSource, timeoutMs: number): Promise<void> {
+export async function restoreEngine(
+  node: EngineNode,
+  backup: BackupSource,
+  groups: GroupRestore,
+  timeoutMs: number,
+): Promise<void> {
   const { lease, spaces } = node
   const { system, breakers, clock } = lease
   const { keyspaces } = backup
@@ -188,6 +196,7 @@ export async function restoreEngine(node: EngineNode, backup: BackupSource, time
       throw new BackupError('has-data', `nothing was restored: "${result.used}" already has data; ${advice}`)
     }
     await announce()
+    await groups.run()
     while ((await apply({ kind: 'clear', limit: PAGE_ROWS })) === 'more');
     for await (const step of loadsOf(lease, destinations, backup)) await apply(step)
     await apply({ kind: 'open', revision: keyspaces.reduce((max, { revision }) => Math.max(max, revision), 0) })

@@ -1,5 +1,6 @@
 /*
- * A backup is the signature, its format in 4 bytes, and records: the head, pages of rows, and the end marker.
+ * A backup is the signature, its format in 4 bytes, and records: the head, the backups of replica groups, pages of rows, and the end marker.
+ * A chunk of a group has the form of a page of the keyspace `group:NAME`. The head does not name that, so 0.5.0 skips it.
  *
  * | bytes of a record | |
  * | 0..3   | the checksum of all from byte 6 on |
@@ -11,8 +12,9 @@
 
 import { InvalidOptionError } from '@troupe/core'
 import { checksum, DataCodec, NewerFormatError } from '@troupe/core/internal'
-import { type SavedPage, unpackPage } from '../local/backup-pages.ts'
+import { pagesOf, type SavedPage, unpackPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
+import { groupLabel, groupNamed } from '../shards/group-marks.ts'
 import { FORMATS, UNNAMED } from '../shards/versions.ts'
 
 /** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */
@@ -24,13 +26,17 @@ export interface BackupSummary {
   readonly atMs: number | null
   /** Keyspaces and entity types. An entity has additional rows for its events, alarms, messages and request ids. */
   readonly keyspaces: readonly { readonly name: string; readonly rows: number }[]
+  /** The replica groups that have writes. Absent if there is none. */
+  readonly groups?: readonly { readonly name: string; readonly bytes: number }[]
+  /** The names of the groups that a restore has left out, because no node runs them. Absent if there is none. */
+  readonly skippedGroups?: readonly string[]
 }
 
 /** The fields that only the head of a scheduled backup has. Release 0.2.0 neither writes nor reads them. */
 export interface ScheduleNotes {
   /** The dates of the backups that were made before this one, although a wrong clock has dated them later. */
   readonly follows?: readonly number[]
-  /** The stored types that no node could serve. */
+  /** The stored types that no node could serve. Here and below, a replica group is `group:NAME`. */
   readonly lacks?: readonly string[]
   /** The types that an operator has deleted, whose last backup need not stay. */
   readonly deleted?: readonly string[]
@@ -41,6 +47,21 @@ export interface BackupHead extends ScheduleNotes {
   readonly release?: number
   readonly atMs: number | null
   readonly keyspaces: readonly SavedKeyspace[]
+  /** In the order of their chunks. Absent if there is none, and up to 0.5.0. */
+  readonly groups?: readonly SavedGroup[]
+}
+
+export interface SavedGroup {
+  readonly name: string
+  /** The id of its history, and those of all earlier ones. */
+  readonly ids: readonly string[]
+  /** A group without writes has no chunks. */
+  readonly hasWrites: boolean
+}
+
+export interface GroupChunk {
+  readonly group: string
+  readonly bytes: Uint8Array
 }
 
 export interface SavedKeyspace {
@@ -71,6 +92,29 @@ const codec = /* @__PURE__ */ new DataCodec()
 
 export function formatOf({ release = UNNAMED }: BackupHead): number {
   return release >= FORMATS['backup-2'] ? 2 : 1
+}
+
+/** The ids by which a backup is known to be from a cluster. Groups may outlive a database, so they count only without keyspaces. */
+export function idsOf({ keyspaces, groups = [] }: BackupHead): readonly string[] {
+  return keyspaces.length > 0 ? keyspaces.map(({ id }) => id) : groups.flatMap(({ ids }) => ids)
+}
+
+export function pagesOfChunk({ group, bytes }: GroupChunk): Iterable<Uint8Array> {
+  return pagesOf(groupLabel(group), [['', { value: bytes, revision: 0 }]])
+}
+
+/** Yields the backup of one group from that of a store. Any other bytes pass unchanged. @throws {BackupError | NewerFormatError} */
+export async function* groupIn(name: string, backup: BackupChunks): AsyncGenerator<Uint8Array, void, undefined> {
+  const reader = new BackupReader(backup)
+  try {
+    if (!(await reader.isOfStore())) return yield* reader.rest()
+    const { groups = [] } = await reader.head()
+    if (!groups.some((group) => group.name === name && group.hasWrites))
+      throw new BackupError('mismatch', `this backup has no writes of replica group "${name}"; use an earlier backup`)
+    for await (const { group, bytes } of reader.groupChunks()) if (group === name) yield bytes
+  } finally {
+    await reader.close()
+  }
 }
 
 /** The end marker follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
@@ -105,6 +149,8 @@ export class BackupReader {
   #head: BackupHead | null = null
   /** The number of rows that were read, by keyspace. */
   #rows = new Map<string, number>()
+  /** The number of bytes that were read, by replica group. */
+  readonly #groupBytes = new Map<string, number>()
 
   constructor(chunks: BackupChunks) {
     this.#source = (async function* () {
@@ -116,7 +162,35 @@ export class BackupReader {
   get checked(): CheckedBackup {
     const head = this.#head!
     const keyspaces = [...this.#rows].map(([name, rows]) => ({ name, rows }))
-    return { id: `${this.#offset}.${this.#checksum}`, head, summary: { atMs: head.atMs, keyspaces } }
+    const groups = [...this.#groupBytes].map(([name, bytes]) => ({ name, bytes }))
+    const summary = { atMs: head.atMs, keyspaces, ...(groups.length > 0 && { groups }) }
+    return { id: `${this.#offset}.${this.#checksum}`, head, summary }
+  }
+
+  /** Checks the signature, and leaves it unread. Call it first. */
+  async isOfStore(): Promise<boolean> {
+    const start = await this.#read(SIGNATURE.length)
+    const unread = new Uint8Array(start.length + this.#rest.length)
+    unread.set(start)
+    unread.set(this.#rest, start.length)
+    this.#rest = unread
+    this.#offset = 0
+    return SIGNATURE.every((byte, i) => byte === start[i])
+  }
+
+  /** The unread bytes, unchecked. */
+  async *rest(): AsyncGenerator<Uint8Array, void, undefined> {
+    yield this.#rest
+    yield* this.#source
+  }
+
+  /** Call it after `head`, instead of `pages`. It reads no further than the groups. @throws {BackupError} */
+  async *groupChunks(): AsyncGenerator<GroupChunk, void, undefined> {
+    for (let content = await this.#record(); content !== END; content = await this.#record()) {
+      const chunk = chunkIn(unpackPage(content))
+      if (chunk === null) return
+      yield chunk
+    }
   }
 
   /** @throws {BackupError | NewerFormatError} */
@@ -146,6 +220,9 @@ export class BackupReader {
     try {
       for (let content = await this.#record(); content !== END; content = await this.#record()) {
         const page = unpackPage(content)
+        const chunk = chunkIn(page)
+        if (chunk !== null)
+          this.#groupBytes.set(chunk.group, (this.#groupBytes.get(chunk.group) ?? 0) + chunk.bytes.length)
         const rows = this.#rows.get(page.keyspace)
         // Nodes of preview 3 also wrote the rows of omitted keyspaces.
         if (rows === undefined) continue
@@ -231,6 +308,11 @@ export async function checked(chunks: BackupChunks): Promise<CheckedBackup> {
  */
 export async function checkBackup(chunks: BackupChunks): Promise<BackupSummary> {
   return (await checked(chunks)).summary
+}
+
+function chunkIn({ keyspace, rows }: SavedPage): GroupChunk | null {
+  const group = groupNamed(keyspace)
+  return group === null ? null : { group, bytes: rows[0]!.value }
 }
 
 function corruptAt(offset: number): BackupError {

@@ -10,7 +10,15 @@ import type { KeyedRow } from '../rows/row.ts'
 import { clusterRelease } from '../shards/cluster-release.ts'
 import { releaseName } from '../shards/versions.ts'
 import { sleep } from '../time/sleep.ts'
-import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, checked, formatOf } from './format.ts'
+import {
+  type BackupChunks,
+  type BackupHead,
+  BackupReader,
+  type CheckedBackup,
+  checked,
+  formatOf,
+  type GroupChunk,
+} from './format.ts'
 
 /** The backup that a restore imports. */
 export class BackupSource {
@@ -48,18 +56,34 @@ export class BackupSource {
     return this.#checked
   }
 
+  /** @throws {BackupError} */
+  async *groupChunks(): AsyncGenerator<GroupChunk, void, undefined> {
+    const reader = await this.#open()
+    try {
+      yield* reader.groupChunks()
+    } finally {
+      await reader.close()
+    }
+  }
+
   /** @throws {BackupError} at the latest after the last page, if the backup is corrupt or has changed */
   async *pages(): AsyncGenerator<SavedPage, void, undefined> {
-    const changed = (): BackupError => new BackupError('corrupt', 'the backup has changed since it was checked')
-    const reader = new BackupReader(this.#read())
-    if (JSON.stringify(await reader.head()) !== JSON.stringify(this.head)) {
-      await reader.close()
-      throw changed()
-    }
+    const reader = await this.#open()
     for await (const page of reader.pages()) if (!this.skipped.includes(page.keyspace)) yield page
     this.#checked ??= reader.checked
     if (this.#checked.id !== reader.checked.id) throw changed()
   }
+
+  async #open(): Promise<BackupReader> {
+    const reader = new BackupReader(this.#read())
+    if (JSON.stringify(await reader.head()) === JSON.stringify(this.head)) return reader
+    await reader.close()
+    throw changed()
+  }
+}
+
+function changed(): BackupError {
+  return new BackupError('corrupt', 'the backup has changed since it was checked')
 }
 
 /** The size of the rows that all shards import in one step. */

@@ -1,9 +1,11 @@
 // [slow]
+
 import { protocol } from '@troupe/core'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { entities, entity, exportBackup, readFolders } from '../index.ts'
 import { ASK } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
+import { checked } from './format.ts'
 
 const LOG = 'store-log.groups.1'
 const BOTH = { keyspaces: { rows: {}, other: {} } }
@@ -68,6 +70,8 @@ slowTest('a recovery warns that it leaves out the replica groups in its folders'
   for (const name of ['replicas-board', 'replicas-board.1.log.1']) files.set(name, new Uint8Array())
 
   t.regex((await recover(files)).warnings, /^replica group "board" is left out, so keep these folders[^\n]*$/)
+  const backup = (await readFolders({ a: diskOf(files) })).backup()
+  t.deepEqual((await checked(backup)).head.lacks, ['group:board'])
 })
 
 slowTest('two folders fill the gaps of each other', async (t) => {

@@ -6,6 +6,7 @@ import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
+import { groupLabel } from '../shards/group-marks.ts'
 import { isMoving, releaseOf, type Shard, type ShardMap } from '../shards/shard-map.ts'
 import { type FolderSources, sourcesOf } from './folder-sources.ts'
 import { type SavedKeyspace, writeBackup } from './format.ts'
@@ -85,14 +86,16 @@ export async function readFolders(
   /** A folder in which a keyspace has had shards, by keyspace name. */
   const marked = new Map<string, string>()
   const warnings = [...sources.warnings]
+  const groups = new Set<string>()
   for (const [folder, disk] of Object.entries(sources.disks)) {
     const files = await disk.list()
     const own = keyspacesIn(files)
     if (own.length === 0 && !sources.asides.has(folder)) warnings.push(`${folder} contains no keyspaces or entities`)
-    warnings.push(...groupWarningsOf(files))
+    for (const group of groupsIn(files)) groups.add(group)
     for (const name of own) names.add(name)
     for (const name of own) if (files.includes(MARKER + name)) marked.set(name, folder)
   }
+  warnings.push(...Array.from(groups, warningOfGroup))
   const plans: Plan[] = []
   for (const name of [...names].sort()) {
     const keyspace = new StoppedKeyspace(name, sources)
@@ -124,21 +127,25 @@ export async function readFolders(
     throw new BackupError('mismatch', [...new Set(warnings), 'pass the data folders of the nodes'].join('; '))
   const keyspaces = plans.map(({ name, id, partition, revision }) => ({ name, id, partition, revision }))
   const release = Math.max(...plans.map(({ map }) => releaseOf(map).required))
+  // The new cluster lists these groups, so that they do not start empty.
+  const lacks = Array.from(groups, groupLabel)
+  const head = { atMs: null, keyspaces, release, ...(lacks.length > 0 && { lacks }) }
   return {
     keyspaces: plans.map(({ report }) => report),
     // The keyspaces share a log, so each finds the same damage.
     warnings: [...new Set(warnings)],
-    backup: () => writeBackup({ atMs: null, keyspaces, release }, pagesIn(sources, plans)),
+    backup: () => writeBackup(head, pagesIn(sources, plans)),
   }
 }
 
 /** Each replica group on a disk has the file `replicas-NAME`. */
-function groupWarningsOf(files: readonly string[]): readonly string[] {
-  const groups = files.flatMap((file) => /^replicas-([\w-]+)$/.exec(file)?.[1] ?? [])
+function groupsIn(files: readonly string[]): readonly string[] {
+  return files.flatMap((file) => /^replicas-([\w-]+)$/.exec(file)?.[1] ?? [])
+}
+
+function warningOfGroup(group: string): string {
   const wayOut = '"Operate a replica group" in the manual has the steps'
-  return groups.map(
-    (group) => `replica group "${group}" is left out, so keep these folders until you have saved it; ${wayOut}`,
-  )
+  return `replica group "${group}" is left out, so keep these folders until you have saved it; ${wayOut}`
 }
 
 function unknownPartition(name: string, { terms }: ShardMap): BackupError {

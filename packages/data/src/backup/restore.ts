@@ -3,7 +3,7 @@
  * operation of its own, and a locked shard serves nothing until it has all rows:
  *
  * 1. Lock: each shard gives up its span, if it is empty.
- * 2. Import: each shard receives its rows, and is sealed when the whole backup has been read.
+ * 2. Import: the replica groups are restored. Then each shard receives its rows, and is sealed when the whole backup has been read.
  * 3. Open: each shard owns its span again, once all are sealed.
  *
  * Another restore starts from step 1, or completes step 3 if that has started.
@@ -27,6 +27,7 @@ import type { BackupOptions } from './backup.ts'
 import { makeRoomForDropped } from './dropped-restore.ts'
 import { restoreEngine } from './engine-backup.ts'
 import type { BackupChunks, BackupSummary, SavedKeyspace } from './format.ts'
+import { GroupRestore } from './group-restore.ts'
 import {
   awaitRelease,
   BackupSource,
@@ -58,22 +59,26 @@ export async function restore(
     )
   checkOptions('restore', options, { timeoutMs: is.number(1) })
   const backup = await BackupSource.verified(read)
+  const groups = await GroupRestore.planned(system, backup, options.timeoutMs)
+  groups.checkAvailable()
   await makeRoomForDropped(system, backup.head)
-  return restoreFrom(system, backup, options.timeoutMs)
+  return restoreFrom(system, backup, groups, options.timeoutMs)
 }
 
 export async function restoreFrom(
   system: ActorSystem,
   backup: BackupSource,
+  groups: GroupRestore,
   timeoutMs = 30_000,
 ): Promise<BackupSummary> {
   const { engine } = system.extension(localData)
-  if (engine !== null) await restoreEngine(engine, backup, timeoutMs)
+  if (engine !== null) await restoreEngine(engine, backup, groups, timeoutMs)
   else {
-    const restoration = new Restoration(system, backup, timeoutMs)
+    const restoration = new Restoration(system, backup, groups, timeoutMs)
     await restoration.run().finally(() => restoration.close())
   }
-  return (await backup.checked()).summary
+  const { summary } = await backup.checked()
+  return groups.skipped.length === 0 ? summary : { ...summary, skippedGroups: groups.skipped }
 }
 
 /** A keyspace of the new cluster. */
@@ -90,14 +95,16 @@ interface Destination {
 class Restoration {
   readonly #system: ActorSystem
   readonly #backup: BackupSource
+  readonly #groups: GroupRestore
   readonly #timeoutMs: number
   readonly #destinations = new Map<string, Destination>()
   readonly #clients: Ref<RowsClient>[] = []
   #hasLocked = false
 
-  constructor(system: ActorSystem, backup: BackupSource, timeoutMs: number) {
+  constructor(system: ActorSystem, backup: BackupSource, groups: GroupRestore, timeoutMs: number) {
     this.#system = system
     this.#backup = backup
+    this.#groups = groups
     this.#timeoutMs = timeoutMs
   }
 
@@ -203,6 +210,7 @@ class Restoration {
       throw hasData(late)
     }
     await this.#reclaim()
+    await this.#groups.run()
     await this.#import(targets)
     const { id } = await this.#backup.checked()
     await each(targets, (target) => target.seal(id))

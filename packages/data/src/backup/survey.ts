@@ -63,9 +63,7 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   if (name !== undefined)
     return `"${name}" may have data, but no node serves it; start its nodes, or ${omission([name])}`
   const keyspaces = [...joined.values()].filter(({ id }) => id !== null)
-  if (keyspaces.length === 0)
-    return `no keyspace or entity type is initialized${omit.length > 0 ? ' except omitted ones' : ''}`
-  warnOfUnknown(system, omit, [...known.map(({ name }) => name), ...signs.keys()])
+  if (keyspaces.length > 0) warnOfUnknown(system, omit, [...known.map(({ name }) => name), ...signs.keys()])
   const empty = [...joined.values()].flatMap(({ name, id }) => (id === null ? name : []))
   return { agents: answers.map(({ agent }) => agent), keyspaces, empty }
 }

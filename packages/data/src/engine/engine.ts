@@ -10,6 +10,7 @@ import type {
   Settlement,
   StoredRow,
 } from '../rows/operations.ts'
+import type { GroupMark } from '../shards/group-marks.ts'
 import type { OutboxBacklog } from '../shards/views.ts'
 import type { Call, CallKind, WaitingCalls } from './outbox.ts'
 
@@ -141,6 +142,11 @@ export interface Database {
   spaces(): Promise<readonly { readonly name: string; readonly id: number; readonly users: readonly string[] }[]>
   /** Deletes up to `limit` rows and changes of a space, or else the space itself. @returns whether it is gone */
   erase(space: number, limit: number): Promise<boolean>
+
+  // Replica groups
+
+  /** Adds marks to the list of groups, unless it has them. @returns all its marks, perhaps without the added ones */
+  markGroups(marks: readonly GroupMark[]): Promise<readonly GroupMark[]>
 
   // Backups
 

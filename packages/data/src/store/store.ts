@@ -1,10 +1,10 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
 import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
-import { isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
+import { groupStore, isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
-import type { BackupChunks, BackupSummary } from '../backup/format.ts'
+import { type BackupChunks, type BackupSummary, groupIn } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import { type BackupScheduleOptions, scheduleBackups, scheduledBackupAt } from '../backup/schedule/schedule.ts'
 import type { DeletionReport } from '../dropped/dropped-types.ts'
@@ -16,6 +16,7 @@ import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
 import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts'
 import { backlogOf } from '../engine/node/outbox-monitor.ts'
+import { droppedGroupsOf, groupList } from '../groups/group-list.ts'
 import { backupNode } from '../local/backup-agent.ts'
 import { checkChoice } from '../local/disk-choice.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
@@ -39,7 +40,7 @@ import { departedFrom, type RemoveOptions, removeEngineNode, removeNode, withGro
 export interface StoreStatus extends KeyspaceStatus {
   /** Each keyspace and entity type, by name. */
   readonly keyspaces: Readonly<Record<string, KeyspaceStatus>>
-  /** The stored types that the program of this node does not open. Absent if there is none. */
+  /** The stored types that the program of this node does not open, and as `group:NAME` the replica groups that no node runs. Absent if there is none. */
   readonly dropped?: readonly DroppedType[]
   /** The release of the cluster, and whether a rollback is possible. Absent until this node has read it. */
   readonly release?: ReleaseStatus
@@ -138,6 +139,8 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
 export function offerStore(system: ActorSystem): void {
   system.extension(storeActions).store ??= new Store(system)
   droppedTypesOf(system).programChanged()
+  system.extension(groupList)
+  system.extension(groupStore).extract = groupIn
 }
 
 /** How long `compact` waits for a node that has just started. */
@@ -176,7 +179,7 @@ export class Store {
     const release = this.#system.extension(clusterRelease).status
     const groups = [...this.#system.extension(statusParts)].filter(({ kind }) => kind === 'replicas')
     const groupStatuses = (await Promise.all(groups.map((group) => group.read()))) as readonly ReplicaGroupStatus[]
-    const dropped = await droppedTypesOf(this.#system).list()
+    const dropped = [...(await droppedTypesOf(this.#system).list()), ...droppedGroupsOf(this.#system)]
     const all = [...keyspaces.values()]
     const sum = (count: (status: KeyspaceStatus) => number): number => all.reduce((sum, one) => sum + count(one), 0)
     return {
@@ -303,7 +306,7 @@ export class Store {
   }
 
   /**
-   * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster. Without an engine, writes
+   * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster, and then its replica groups. Without an engine, writes
    * pause for up to 0.3 s at the start, and again if a failover or shard split forces a retry. Rows are read from snapshots as the
    * caller consumes the chunks. The backup fails if a node that holds a snapshot stops, or if no chunk is read for 10 minutes.
    *

@@ -117,6 +117,15 @@ export function firstView(first: ReplicaId, { terms }: Settings, previous: View 
   }
 }
 
+interface Succession {
+  readonly hasWrites: boolean
+  readonly force: boolean
+  /** The histories in the cluster's list, which only offline nodes may know. */
+  readonly listed: readonly string[]
+  /** See `Replacement`. */
+  readonly origin: string | undefined
+}
+
 /**
  * The first view of a history with a restored or an empty state. With `force` it ends every known history, and each node that learns
  * of it deletes its replica. Otherwise it gives way to a history that has taken a write in the last moment.
@@ -125,18 +134,18 @@ export function replacingView(
   first: ReplicaId,
   settings: Settings,
   reports: readonly Report[],
-  { hasWrites, force }: { readonly hasWrites: boolean; readonly force: boolean },
+  { hasWrites, force, listed, origin }: Succession,
 ): View {
   const next = { ...firstView(first, settings, reports[0]!.view, false), hasWrites }
   const views = reports.flatMap(({ view }) => view ?? [])
   const current = reports[0]!.view!.history
-  const ended = new Set(
-    force ? views.flatMap((view) => [view, ...view.ancestors]).map(({ history }) => history) : [current],
-  )
+  const known = views.flatMap((view) => [view, ...view.ancestors]).map(({ history }) => history)
+  const ended = new Set(force ? [...known, ...listed] : [current])
   const finals = [...ended].map((history) => ({ history, term: FINAL_TERM, version: 0, isContinued: force }))
-  return { ...next, ancestors: [...next.ancestors.filter(({ history }) => !ended.has(history)), ...finals] }
+  const origins = origin === undefined ? [] : [ancestorOf({ history: origin, term: 0, version: 0 })]
+  return { ...next, ancestors: [...next.ancestors.filter(({ history }) => !ended.has(history)), ...finals, ...origins] }
 }
 
-function ancestorOf({ history, term, version }: View): Ancestor {
+function ancestorOf({ history, term, version }: Omit<Ancestor, 'isContinued'>): Ancestor {
   return { history, term, version, isContinued: true }
 }

@@ -1,11 +1,4 @@
-import {
-  type ActorSystem,
-  type Context,
-  type Handlers,
-  InvalidOptionError,
-  type Protocol,
-  protocol,
-} from '@troupe/core'
+import { type ActorSystem, type Context, type Handlers, InvalidOptionError } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import type { RecentReads } from '../consensus/raft/recent-reads.ts'
@@ -14,11 +7,12 @@ import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './b
 import { Comparison } from './comparison/comparison.ts'
 import { Controller } from './controller.ts'
 import { Departure } from './departure.ts'
+import { groupStore, listView, objectionOf, objectorOf, obstacleOf } from './listing.ts'
 import { LocalReplica } from './local-replica.ts'
 import { Agent } from './operations/agent.ts'
 import type { Settings } from './options.ts'
 import { filesOf } from './replica-storage.ts'
-import { type HostMessages, Roster } from './roster.ts'
+import { type HostMessages, hostProtocol, Roster } from './roster.ts'
 import { countReplica, siteOf } from './spread.ts'
 import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
 import { isOutdated, mayLogChanges, outdatedOf, VersionControl } from './updates/version-control.ts'
@@ -41,10 +35,6 @@ const IDLE_TICK_MS = 500
 const PROBLEM_MS = 4_000
 /** A connected node that has the group reports within this time. */
 const INTRODUCTION_MS = 3_000
-
-export function hostProtocol(name: string): Protocol<HostMessages> {
-  return protocol<HostMessages>(`replica-group/${name}`)
-}
 
 /** One node's part of a replica group. All its decisions follow from the reports of the nodes: start at `#tick`. */
 export class Host {
@@ -135,6 +125,8 @@ export class Host {
     this.#bootstrap()
     replica.tick(!this.#isRefused)
     this.#control()
+    const store = this.#system.extension(groupStore).current
+    if (store !== null && replica.view !== null) listView(store, this.#settings.name, replica.view)
     const reports = this.#reports
     countReplica(this.#system, this.#settings, reports[0]!)
     this.#roster.publish(reports[0]!)
@@ -159,6 +151,8 @@ export class Host {
     const isEligible = holdsCopies && error === null && !this.#isRefused && !internalsOf(this.#system).isStopping
     // A replica from the time before `holdsCopies: false` is replaced like that of a node that stops.
     const stop = this.#departure?.stop ?? (holdsCopies ? 'none' : 'waiting')
+    const store = this.#system.extension(groupStore).current
+    const obstacle = store && view && obstacleOf(store, this.#settings.name, view)
     const site = siteOf(this.#system, this.#settings)
     const identity = { id, node, address, isDurable: disk !== null, ...site, ...this.#agent.report }
     return {
@@ -171,6 +165,7 @@ export class Host {
       stop,
       codeVersion: program.version,
       readsChanges: true,
+      ...(obstacle !== null && { obstacle }),
     }
   }
 
@@ -232,13 +227,24 @@ export class Host {
     const unreadiness = outdated ?? (this.#wasReady ? conflict : (failure ?? unreadinessOf(reports, this.#settings)))
     this.#wasReady ||= unreadiness === null
     const whyNotReady = this.#awaitsUpdate(reports) ? failure : unreadiness
-    const history = outdated === null && takesRequests(reports, this.#settings) ? view!.history : null
-    const problem = outdated ?? (status.problem === null ? null : (conflict ?? failure ?? status.problem))
+    // An objection does not delay the readiness: the rest of a rolling update may bring the state back.
+    const objector = objectorOf(reports)
+    const objection = objector === undefined ? null : objectionOf(objector, this.#settings.name)
+    const isOpen = outdated === null && objection === null && takesRequests(reports, this.#settings)
+    const history = isOpen ? view!.history : null
+    const problem = outdated ?? (status.problem === null ? objection : (conflict ?? failure ?? status.problem))
+    const isLost = problem === objection && objector?.obstacle === 'lost'
     this.#onRoute({
       history,
       conflict,
       local: this.#replica.member?.recent ?? null,
-      status: { ...status, ...(view?.state && { version: view.state.version }), problem, whyNotReady },
+      status: {
+        ...status,
+        ...(view?.state && { version: view.state.version }),
+        ...(isLost && { isLost }),
+        problem,
+        whyNotReady,
+      },
     })
     this.#logOnce(problem ?? failure, (conflict ?? failure) === null ? PROBLEM_MS : 0)
   }

@@ -10,7 +10,7 @@ import { Digests } from './comparison/digests.ts'
 import type { Settings } from './options.ts'
 import { type GroupRecord, ReplicaStorage, STAGED } from './replica-storage.ts'
 import type { HostMessages } from './roster.ts'
-import { erases, isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
+import { isErased, isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
 
 /** The data of a replica. */
 interface Held {
@@ -342,7 +342,7 @@ export class LocalReplica {
 
   async #save(view: View, id: string, held: Held | null, former?: string): Promise<void> {
     const record = { view, replica: held && { id, history: held.history, hasDiverged: hasDiverged(held) } }
-    if (erases(view, this.#saved?.view)) await this.#files.removeAllBut([this.id, id])
+    if (isErased(view, this.#saved?.view.history)) await this.#files.removeAllBut([this.id, id])
     await this.#files.save(former === undefined ? record : { ...record, former })
     this.#saved = record
   }

@@ -1,7 +1,7 @@
 import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
 import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
 import { frontOf, type ReplicaGroup } from './front.ts'
-import { Host, hostProtocol, type Route } from './host.ts'
+import { Host, type Route } from './host.ts'
 import { offerGroup } from './operations/replica-groups.ts'
 import { GROUP_NAME, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
 import { actorProgram } from './programs/actor-machine.ts'
@@ -9,6 +9,7 @@ import type { Program } from './programs/program.ts'
 import { isReplicated, type Replicated, type ReplicatedStatus } from './programs/replicated.ts'
 import { type GroupMachine, machineProgram, type UserMachine, type VersionedMachine } from './programs/state-machine.ts'
 import { VERSION_CHECKS, type VersionOptions } from './programs/versions.ts'
+import { hostProtocol } from './roster.ts'
 import { restartWarningOf } from './status.ts'
 
 /**

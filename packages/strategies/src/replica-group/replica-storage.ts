@@ -1,4 +1,4 @@
-import type { ActorSystem, Disk } from '@troupe/core'
+import { type ActorSystem, type Disk, type Extension, extension } from '@troupe/core'
 import { NewerFormatError } from '@troupe/core/internal'
 import { diskRaftStorage } from '../consensus/raft/storage/disk.ts'
 import { memoryRaftStorage } from '../consensus/raft/storage/memory.ts'
@@ -32,19 +32,38 @@ export function filesOf(group: string): string {
   return `the files replicas-${group} and replicas-${group}.*`
 }
 
+/** The erasures of this run, by group. They never reject. */
+const erasures: Extension<Map<string, Promise<unknown>>> = /* @__PURE__ */ extension('group-erasures', () => new Map())
+
+/** Erases the files of a group that this node has not joined, if they belong to one of these histories. */
+export function eraseGroup(
+  system: ActorSystem,
+  disk: Disk,
+  group: string,
+  histories: readonly string[],
+): Promise<void> {
+  const erased = new ReplicaStorage(system, disk, group).erase(histories)
+  system.extension(erasures).set(group, Promise.allSettled([erased]))
+  return erased
+}
+
 /** The files of a group on one node: the record `replicas-NAME`, and the Raft files `replicas-NAME.ID.*`. Without a disk it stores nothing. */
 export class ReplicaStorage {
   readonly #disk: Disk | null
   readonly #name: string
   readonly #record: EntryStorage<GroupRecord & { readonly format: number }> | null
+  /** An erasure that has begun before the node joined the group. */
+  readonly #erasure: Promise<unknown> | undefined
 
   constructor(system: ActorSystem, disk: Disk | null, group: string) {
     this.#name = `replicas-${group}`
     this.#disk = disk && groupDisk(system, disk, this.#name)
     this.#record = this.#disk && diskEntries(this.#disk, this.#name)
+    this.#erasure = system.extension(erasures).get(group)
   }
 
   async load(): Promise<GroupRecord | null> {
+    if (this.#erasure !== undefined) await this.#erasure
     const record = new Map(await this.#record?.load()).get(KEY)
     if (record === undefined) {
       const orphan = (await this.#list(this.#name)).find((file) => file.includes('.snapshot.'))
@@ -86,6 +105,23 @@ export class ReplicaStorage {
     const kept = [STAGED, ...ids.map((id) => `${id}.`)].map((start) => `${this.#name}.${start}`)
     for (const file of await this.#list(this.#name))
       if (file.includes('.snapshot.') && !kept.some((start) => file.startsWith(start))) await this.#disk!.remove(file)
+  }
+
+  /** The record goes last, so that the next start completes an interrupted erasure. */
+  async erase(histories: readonly string[]): Promise<void> {
+    const disk = this.#disk!
+    await this.#erasure
+    if (!(await disk.list()).includes(this.#name)) return
+    try {
+      const record = await this.load()
+      if (record === null || !histories.includes(record.view.history)) return
+    } finally {
+      await this.close()
+    }
+    for (const file of await this.#list(this.#name)) await disk.remove(file)
+    await disk.sync()
+    await disk.remove(this.#name)
+    await disk.sync()
   }
 
   async close(): Promise<void> {

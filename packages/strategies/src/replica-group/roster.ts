@@ -1,4 +1,4 @@
-import type { Context, Ref } from '@troupe/core'
+import { type Context, type Protocol, protocol, type Ref } from '@troupe/core'
 import { logRetry, patiently } from '@troupe/core/internal'
 import type { SentDigests } from './comparison/comparison.ts'
 import type { OperatorMessages, SurveyedHost } from './operations/agent.ts'
@@ -15,6 +15,10 @@ export interface HostMessages extends OperatorMessages {
   $ended: () => void
   /** Answers when this node may stop. */
   $leave: () => void
+}
+
+export function hostProtocol(name: string): Protocol<HostMessages> {
+  return protocol<HostMessages>(`replica-group/${name}`)
 }
 
 /** Reports arrive in requests and in replies, so they may overtake each other. */

@@ -35,6 +35,8 @@ export interface ReplicaGroupStatus {
   readonly givenUp?: readonly string[]
   /** The version of the group's state. Absent while it is 1. */
   readonly version?: number
+  /** Set while the cluster lists the group, and no running node has its state. */
+  readonly isLost?: true
   /** Why writes wait or fail, with the way out; null while the group takes them. */
   readonly problem: string | null
   /** Why this node is not ready; null if it is. */

@@ -90,6 +90,16 @@ export type ReplicaState =
   /** `hasDiverged`: its storage is intact, but has another state than the group. */
   | { readonly phase: 'failed'; readonly hasDiverged: boolean }
 
+/**
+ * Why the store of a node keeps requests from a history: see listing.ts.
+ *
+ * - `deleted`: an operator has deleted it while its replicas did not run.
+ * - `held`: it is empty, and the cluster may have to restore a backup.
+ * - `lost`: it is empty, although the group has had writes.
+ * - `unread`: it is empty, and the node has not read the list yet.
+ */
+export type Obstacle = 'deleted' | 'held' | 'lost' | 'unread'
+
 /** The state of one node. A spare reports the id that its next replica will have. */
 export interface Report extends ReplicaId {
   readonly view: View | null
@@ -108,6 +118,7 @@ export interface Report extends ReplicaId {
   /** Absent on 0.5.0. */
   readonly readsChanges?: true
   readonly givenUp?: GivenUp
+  readonly obstacle?: Obstacle
 }
 
 /** The term of an ancestor that a restore or a deletion has ended. It is later than that of any view which an offline node may have. */
@@ -179,9 +190,14 @@ function compareViews(a: View, b: View): number {
   return compareIds(a, b) || Number(a.phase === 'recovering') - Number(b.phase === 'recovering')
 }
 
-/** Whether an operator has deleted or replaced the state since an earlier view. */
-export function erases({ ancestors }: View, earlier: View | undefined): boolean {
-  return ancestors.some((one) => one.history === earlier?.history && one.term === FINAL_TERM && one.isContinued)
+/** Whether an operator has deleted or replaced the state of an earlier history. */
+export function isErased({ ancestors }: View, history: string | undefined): boolean {
+  return ancestors.some((one) => one.history === history && one.term === FINAL_TERM && one.isContinued)
+}
+
+/** The history of a view, and those whose state it continues. A restored state counts as one, under the name of its origin. */
+export function lineageOf({ history, ancestors }: View): readonly string[] {
+  return [history, ...ancestors.filter((one) => one.isContinued && one.term !== FINAL_TERM).map((one) => one.history)]
 }
 
 export function isSameId(a: ViewId, b: ViewId): boolean {

@@ -1,14 +1,18 @@
 import type { ActorSystem } from '@troupe/core'
-import { backoffMs, statusParts } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal'
 import { droppedTypesOf } from '../../dropped/node.ts'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime } from '../../entities/turn/schedule.ts'
+import { groupList } from '../../groups/group-list.ts'
 import { localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
+import { groupLabel, groupNamed } from '../../shards/group-marks.ts'
 import type { BackupsView } from '../../shards/views.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { backup } from '../backup.ts'
 import { contentsOf } from '../contents.ts'
+import { idsOf } from '../format.ts'
+import { unservedGroups } from '../group-backup.ts'
 import { unjoinedTypes } from '../survey.ts'
 import { isDatedAhead, type KeptBackup } from './order.ts'
 import type { Pruned, Series } from './series.ts'
@@ -51,8 +55,6 @@ export class BackupRounds {
   #findings: (Pruned & { readonly backup: string; readonly lacks: readonly string[] }) | null = null
   /** The last failed attempt, and its time by the monotonic clock. */
   #failed: { readonly error: unknown; readonly atMs: number } | null = null
-  /** The replica groups of which this node has warned. */
-  readonly #omittedGroups = new Set<string>()
 
   constructor(system: ActorSystem, series: Series, options: RoundOptions) {
     this.#system = system
@@ -90,7 +92,8 @@ export class BackupRounds {
     }
     if (lacks.length === 0) return null
     const types = lacks.map((name) => `"${name}"`).join(', ')
-    return `lack ${types}, which no node serves; start the nodes that open it, or use "troupe delete-type"`
+    const commands = new Set(lacks.map((name) => `"troupe delete-${groupNamed(name) === null ? 'type' : 'group'}"`))
+    return `lack ${types}, which no node serves; start the nodes that open it, or use ${[...commands].join(' or ')}`
   }
 
   get #runningMs(): number {
@@ -139,19 +142,8 @@ export class BackupRounds {
     this.#newest = made
     this.#overdueMs = null
     this.#system.log.info(`the backup ${made.name} is written and verified`)
-    this.#warnOfGroups()
     await this.#prune(made)
     return 0
-  }
-
-  #warnOfGroups(): void {
-    for (const { kind, name } of this.#system.extension(statusParts)) {
-      if (kind !== 'replicas' || this.#omittedGroups.has(name)) continue
-      this.#omittedGroups.add(name)
-      this.#system.log.warn(
-        `the scheduled backups omit replica group "${name}"; save it with "troupe backup --group ${name} FILE"`,
-      )
-    }
   }
 
   #after(wallMs: number): number {
@@ -166,16 +158,16 @@ export class BackupRounds {
     const newest = this.#newest
     const isEarly = this.#runningMs < FIRST_MS
     if (newest === null ? isEarly : this.#after(newest.atMs) > this.#clock.wall()) return false
-    const { ids, hasRows, isComplete } = await contentsOf(this.#system)
+    const { ids, hasRows, hasGroupWrites, isComplete } = await contentsOf(this.#system)
     if (!isComplete) return this.#runningMs < SETTLED_MS ? null : false
-    if (hasRows && !isEarly) return true
+    if ((hasRows || hasGroupWrites) && !isEarly) return true
     return newest !== null && (await this.#isOwn(newest, ids))
   }
 
   /** False also if the backup cannot be read. */
   async #isOwn(kept: KeptBackup, ids: readonly string[]): Promise<boolean> {
     const head = await this.#series.headOf(kept).catch(() => null)
-    return head?.keyspaces.some(({ id }) => ids.includes(id)) === true
+    return head !== null && idsOf(head).some((id) => ids.includes(id))
   }
 
   /** Whether a type that the newest backup lacks is served again, or was deleted. */
@@ -211,7 +203,7 @@ export class BackupRounds {
     if (this.#clock.now() - this.#failed.atMs < pauseMs) throw this.#failed.error
   }
 
-  /** A dropped type that no node serves must not cost the others their backup. */
+  /** A dropped type or a group that no node serves must not cost the others their backup. */
   async #make(backups: readonly KeptBackup[]): Promise<KeptBackup> {
     try {
       return await this.#write(backups, [])
@@ -229,18 +221,25 @@ export class BackupRounds {
     // A clock that was ahead may have used this name.
     while (dates.includes(atMs)) atMs++
     const follows = dates.filter((dateMs) => dateMs > atMs)
-    const deleted = [...this.#system.extension(localData).deleted]
+    const deleted = [
+      ...this.#system.extension(localData).deleted,
+      ...this.#system.extension(groupList).deleted.map(groupLabel),
+    ]
     const omit = [...this.#options.omit, ...lacks]
     return this.#series.add(atMs, backup(this.#system, { omit }, { follows, lacks, deleted }))
   }
 
   async #unserved(): Promise<readonly string[]> {
+    const names = [...(await this.#unservedTypes()), ...(await unservedGroups(this.#system)).map(groupLabel)]
+    return names.filter((name) => !this.#options.omit.includes(name))
+  }
+
+  async #unservedTypes(): Promise<readonly string[]> {
     const { engine, keyspaces } = this.#system.extension(localData)
     if (engine !== null) return []
     const dropped = await droppedTypesOf(this.#system).list()
     const withoutQuorum = dropped.filter(({ name, risk }) => risk !== null && keyspaces.has(name))
-    const names = [...(await unjoinedTypes(this.#system)), ...withoutQuorum.map(({ name }) => name)]
-    return names.filter((name) => !this.#options.omit.includes(name))
+    return [...(await unjoinedTypes(this.#system)), ...withoutQuorum.map(({ name }) => name)]
   }
 
   async #prune(good: KeptBackup): Promise<void> {

@@ -4,10 +4,10 @@ import type { ActorSystem } from '@troupe/core'
 import { localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
 import { sleep } from '../../time/sleep.ts'
-import { contentsOf } from '../contents.ts'
+import { type ClusterContents, contentsOf } from '../contents.ts'
 import { makeRoomForDropped } from '../dropped-restore.ts'
-import type { StoreContents } from '../engine-backup.ts'
-import type { BackupSummary, SavedKeyspace } from '../format.ts'
+import { type BackupSummary, idsOf, type SavedKeyspace } from '../format.ts'
+import { GroupRestore } from '../group-restore.ts'
 import { BackupSource } from '../importing.ts'
 import { restoreFrom } from '../restore.ts'
 import type { Series } from './series.ts'
@@ -22,10 +22,10 @@ const POLL_MS = 100
 export async function warnIfForeign(system: ActorSystem, series: Series): Promise<void> {
   const [newest] = await series.list()
   if (newest === undefined) return
-  const { keyspaces } = await series.headOf(newest)
+  const head = await series.headOf(newest)
   await sleep(system, USUAL_JOIN_MS)
   const { ids, hasRows } = await contentsOf(system)
-  if (!hasRows || keyspaces.some(({ id }) => ids.includes(id))) return
+  if (!hasRows || idsOf(head).some((id) => ids.includes(id))) return
   system.log.warn(
     `another cluster has made the newest backup, ${newest.name}. That is expected if this cluster was restored from it. ` +
       'If it should have been, move all later backups away, and start the cluster with an empty store',
@@ -40,7 +40,7 @@ export async function warnIfForeign(system: ActorSystem, series: Series): Promis
 export async function restoreNewest(
   system: ActorSystem,
   series: Series,
-  { ids, isRestoring }: StoreContents,
+  { ids, isRestoring, hasGroupWrites }: ClusterContents,
 ): Promise<BackupSummary | null> {
   const [newest] = await series.ordered()
   const rejected = series.rejected.findLast(({ atMs }) => atMs > (newest?.atMs ?? 0))
@@ -56,6 +56,7 @@ export async function restoreNewest(
       'a restore into this cluster is incomplete, and no backup is left; provide one, or start with an empty store',
     )
   if (newest === undefined) {
+    if (hasGroupWrites) return null
     system.log.warn(
       'this cluster has no data and finds no backup, so it starts empty; if that is wrong, stop it before it writes, and check the folder or bucket of its backups',
     )
@@ -72,7 +73,7 @@ export async function restoreNewest(
   const head = await series.headOf(newest).catch(unreadable)
   const { keyspaces } = head
   // The application has deleted all of its rows since that backup.
-  if (keyspaces.some(({ id }) => ids.includes(id))) return null
+  if (idsOf(head).some((id) => ids.includes(id))) return null
   const data = system.extension(localData)
   const joined = data.engine?.spaces ?? data.keyspaces
   const untilMs = system.clock.now() + JOIN_MS
@@ -81,6 +82,7 @@ export async function restoreNewest(
   try {
     system.log.warn(`this cluster is new, and restores the backup ${newest.name}`)
     const source = new BackupSource(newest.name, head, () => series.archive.read(newest.name))
+    const groups = await GroupRestore.planned(system, source)
     source.skipped = await makeRoomForDropped(system, head)
     for (const name of source.skipped)
       system.log.warn(
@@ -88,7 +90,8 @@ export async function restoreNewest(
       )
     for (const name of head.lacks ?? [])
       system.log.warn(`"${name}" is not restored, because ${newest.name} lacks it; an earlier backup may have it`)
-    const summary = await restoreFrom(system, source)
+    const summary = await restoreFrom(system, source, groups)
+    void groups.restoreSkipped()
     series.verified = newest.name
     system.log.info(`the backup ${newest.name} is restored`)
     return summary

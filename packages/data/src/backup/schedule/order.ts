@@ -1,5 +1,5 @@
 /* Orders backups as they were made. A name has the date of its backup, which is wrong if the clock was. */
-import type { BackupHead } from '../format.ts'
+import { type BackupHead, idsOf } from '../format.ts'
 
 export interface KeptBackup {
   readonly name: string
@@ -16,7 +16,9 @@ export function isDatedAhead({ atMs }: KeptBackup, nowMs: number): boolean {
 
 /** Whether one cluster has made both backups. */
 export function areOfOneCluster(a: BackupHead, b: BackupHead): boolean {
-  return a.keyspaces.some(({ id }) => b.keyspaces.some((other) => other.id === id))
+  const haveKeyspaces = a.keyspaces.length > 0 && b.keyspaces.length > 0
+  const idsIn = (head: BackupHead): Set<string> => new Set(idsOf(haveKeyspaces ? head : { ...head, keyspaces: [] }))
+  return !idsIn(a).isDisjointFrom(idsIn(b))
 }
 
 /**

@@ -1,7 +1,6 @@
 // [release]
 import { actor, createSystem, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
-import { replicaGroup, replicated } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
@@ -101,15 +100,6 @@ slowTest('one node makes each backup, another one takes over, and only the newes
   }
   t.is(bucket.objects.size, 4)
   t.deepEqual(site.restorers, [])
-})
-
-slowTest('the node that makes the backups warns once that they omit replica groups', async (t) => {
-  const site = await new Site(new MemoryBucket()).start()
-  const board = replicated(protocol('board'), () => ({}))
-  for (const { system } of site.nodes.values()) replicaGroup(system, board, { inMemory: true })
-  await site.world.run(3.5 * MINUTE)
-
-  t.is(site.log.filter((line) => line.includes('omit replica group "board"')).length, 1)
 })
 
 slowTest('only one node makes the backup that is due right after a rolling restart', async (t) => {

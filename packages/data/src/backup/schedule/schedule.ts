@@ -11,6 +11,7 @@ import {
 import { internalsOf, is, requireOptions, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { problemOf } from '../../entities/turn/schedule.ts'
+import { groupList } from '../../groups/group-list.ts'
 import { HELD, localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
 import type { BackupsView } from '../../shards/views.ts'
@@ -38,7 +39,7 @@ export interface BackupScheduleOptions {
   readonly keep: number
   /** The start of the file names. Clusters that share a folder or bucket need different names. Default `troupe`. */
   readonly name?: string
-  /** The names of keyspaces and entity types to omit. Default: none. */
+  /** The names of keyspaces and entity types to omit, and `group:NAME` for a replica group. Default: none. */
   readonly omit?: readonly string[]
   /** Whether a new cluster first restores the newest backup. The requests of this node wait meanwhile. Default false. */
   readonly restore?: boolean
@@ -143,6 +144,8 @@ class Schedule {
   ) {
     this.#system = system
     this.#name = name
+    // The groups wait for a restore too.
+    system.extension(groupList)
     const archive = isDisk(to) ? new DiskArchive(to) : new BucketArchive(system, to)
     this.#series = new Series(archive, name, clusterClockOf(system))
     this.#rounds = new BackupRounds(system, this.#series, {

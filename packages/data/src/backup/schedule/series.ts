@@ -1,6 +1,7 @@
 import type { Clock } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 import { BackupError } from '../../rows/errors.ts'
+import { groupLabel } from '../../shards/group-marks.ts'
 import { type BackupHead, BackupReader, checked } from '../format.ts'
 import { type Archive, PARTIAL } from './archive.ts'
 import { areOfOneCluster, isDatedAhead, type KeptBackup, newestFirst } from './order.ts'
@@ -192,8 +193,9 @@ export class Series {
     const settled = new Set(omit)
     const lastCopies: Pruned['lastCopies'][number][] = []
     for (const kept of [good, ...older]) {
-      const { keyspaces = [], deleted = [] } = this.#knownHead(kept) ?? {}
-      for (const { name, isTimed } of keyspaces) {
+      const { keyspaces = [], groups = [], deleted = [] } = this.#knownHead(kept) ?? {}
+      const labelled = groups.map(({ name }) => ({ name: groupLabel(name), isTimed: false }))
+      for (const { name, isTimed } of [...keyspaces, ...labelled]) {
         // The backups of an engine have each type until it is deleted.
         const isDeleted = isTimed === true && this.#ownerOf(kept, good) === 'own'
         if (kept !== good && !settled.has(name) && !isDeleted) lastCopies.push({ type: name, backup: kept.name })

@@ -1,6 +1,9 @@
 /*
  * The list of a cluster's durable types. Each entry names one incarnation of a type by the id of its shard map, and is never removed:
  * a deletion only marks it. So two lists merge by union, and a node that was offline cannot bring a deleted type back.
+ *
+ * It also carries the marks of replica groups. Each has the form of a deleted type under a name that no type can have, because a node
+ * of 0.5.0 stores those and passes them on, and does nothing else with them.
  */
 import {
   type ActorSystem,
@@ -16,6 +19,7 @@ import {
 import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/core/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
+import { type GroupMark, groupLabel, groupNamed } from '../../shards/group-marks.ts'
 import { replyWith } from '../../shards/replies.ts'
 import { plainTerms, type ShardMap } from '../../shards/shard-map.ts'
 import { RecordFile } from './record-file.ts'
@@ -77,6 +81,8 @@ const RETRY_MS = 2_000
 export class Catalog {
   /** Called after each change, and after each first exchange with a peer. */
   onChange: () => void = () => {}
+  /** Called with each mark of a group that is new to this list. */
+  onGroupMark: (mark: GroupMark) => void = () => {}
   readonly #system: ActorSystem
   /** By name, and then by id. */
   readonly #types = new Map<string, Map<string, Entry>>()
@@ -183,7 +189,17 @@ export class Catalog {
 
   /** The names of which any incarnation was deleted. */
   get deletedNames(): readonly string[] {
-    return [...this.#types.keys()].filter((name) => this.deletions(name) > 0)
+    return [...this.#types.keys()].filter((name) => groupNamed(name) === null && this.deletions(name) > 0)
+  }
+
+  get groupMarks(): readonly GroupMark[] {
+    return this.#entries.flatMap((entry) => markIn(entry) ?? [])
+  }
+
+  addGroupMarks(marks: readonly GroupMark[]): void {
+    this.merge(
+      marks.map(({ group, id, state }) => ({ name: groupLabel(group), id: `${state} ${id}`, state: 'deleted' })),
+    )
   }
 
   /** Whether a type has been created, and not deleted since. */
@@ -228,6 +244,8 @@ export class Catalog {
       if (!isNews) continue
       this.#types.set(entry.name, known.set(entry.id, entry))
       this.#history.push(entry)
+      const mark = markIn(entry)
+      if (mark !== null) this.onGroupMark(mark)
     }
     if (this.#history.length === before) return
     this.#flushAfter(FLUSH_MS)
@@ -291,6 +309,13 @@ export class Catalog {
     logRetry(this.#system, error, { what })
     this.#flushAfter(RETRY_MS)
   }
+}
+
+function markIn({ name, id }: Entry): GroupMark | null {
+  const group = groupNamed(name)
+  if (group === null) return null
+  const state = id.startsWith('listed ') ? 'listed' : 'deleted'
+  return { group, id: id.slice(state.length + 1), state }
 }
 
 export const catalog: Extension<Catalog> = /* @__PURE__ */ extension('catalog', (system) => new Catalog(system))

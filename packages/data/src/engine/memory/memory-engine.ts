@@ -4,6 +4,7 @@ import { BTree } from '../../rows/b-tree.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
 import { compareKeys, isExpired, storedRow } from '../../rows/row.ts'
+import { type GroupMark, keyOfMark } from '../../shards/group-marks.ts'
 import { membershipOf } from '../breakers.ts'
 import {
   CLOSED,
@@ -64,6 +65,8 @@ interface Tables {
   readonly spaces: Map<string, Space>
   /** By the id of their space, and in the order of their numbers. */
   readonly shards: Map<number, readonly Shard[]>
+  /** The marks of replica groups. The list is replaced at each change. */
+  groups?: readonly GroupMark[]
   /** The latest restore, and its latest step. */
   restore?: { readonly id: string; readonly serial: number }
 }
@@ -244,6 +247,11 @@ export class MemoryEngine implements Engine {
         for (const [name, { id }] of this.#tables.spaces) if (id === space) this.#tables.spaces.delete(name)
         this.#tables.shards.delete(space)
         return true
+      }),
+      markGroups: query((marks) => {
+        const all = [...(this.#tables.groups ?? []), ...marks]
+        this.#tables.groups = [...new Map(all.map((mark) => [keyOfMark(mark), mark])).values()]
+        return this.#tables.groups
       }),
       diagnose: query(() => []),
       freeze: query(() => {

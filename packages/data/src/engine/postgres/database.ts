@@ -3,6 +3,7 @@ import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/intern
 import { NewerFormatError } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, Settlement } from '../../rows/operations.ts'
+import type { GroupMark } from '../../shards/group-marks.ts'
 import { CURRENT } from '../../shards/versions.ts'
 import type {
   Backlog,
@@ -63,6 +64,7 @@ import {
   eraseSpace,
   expiriesOf,
   guarded,
+  markGroups,
   splitShard,
   statesOf,
 } from './statements.ts'
@@ -79,6 +81,7 @@ type Operation =
       | 'commitAll'
       | 'split'
       | 'diagnose'
+      | 'markGroups'
     >
   | 'revision_at'
   | 'settle_commit'
@@ -437,6 +440,12 @@ export class PostgresDatabase implements Database {
 
   async erase(space: number, limit: number): Promise<boolean> {
     return (await this.#queries.run(eraseSpace(this.#quoted), [space, limit])) === 'true'
+  }
+
+  async markGroups(marks: readonly GroupMark[]): Promise<readonly GroupMark[]> {
+    if (!this.#isMigrated) await this.#migrate()
+    const texts = marks.map(({ group, id, state }) => JSON.stringify({ group, id, state }))
+    return JSON.parse(String(await this.#queries.run(markGroups(this.#quoted), [texts])))
   }
 
   async freeze(): Promise<Snapshot> {

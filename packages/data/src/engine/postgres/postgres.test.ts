@@ -116,6 +116,16 @@ async function openAs(t, schema, { project, ...options }) {
 
 const [OLD, NEW] = ['the old secret of the shop', 'the new secret of the shop']
 
+quickTest('the marks of replica groups are kept once each, and are no registrations (O9)', async (t) => {
+  const database = await databaseOf(t, newSchema())
+  const marks = ['listed', 'deleted'].map((state) => ({ group: 'sum', id: 'first', state }))
+  await database.markGroups(marks.slice(0, 1))
+  await database.markGroups(marks)
+
+  t.deepEqual(new Set(await database.markGroups([])), new Set(marks))
+  t.deepEqual((await database.members({ ...RENEWAL, uid: 'a', replacesAll: true })).registrations, [])
+})
+
 quickTest('a schema refuses another cluster or secret, until its owner is deleted', async (t) => {
   const schema = newSchema()
   await openAs(t, schema, { cluster: 'shop', secret: OLD })

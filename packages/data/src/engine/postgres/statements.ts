@@ -105,6 +105,17 @@ export function allSpaces(schema: string): string {
     FROM ${schema}.troupe_spaces s`
 }
 
+/**
+ * Adds the marks `$1` of replica groups, and reads the earlier ones. They are rows of `troupe_registrations` with version 0, which no
+ * release reads as registrations or deletes. So they need no DDL.
+ */
+export function markGroups(schema: string): string {
+  return `WITH added AS (
+      INSERT INTO ${schema}.troupe_registrations
+      SELECT 'groups', sha256(convert_to(mark, 'UTF8')), 'group', mark, 0 FROM unnest($1::text[]) mark ON CONFLICT DO NOTHING)
+    SELECT coalesce(json_agg(actors::json), '[]')::text AS result FROM ${schema}.troupe_registrations WHERE uid = 'groups'`
+}
+
 /** Deletes `$2` rows and changes of the space `$1`, or else the space. Its result is `true` once the space is gone. */
 export function eraseSpace(schema: string): string {
   const some = (table: string): string =>

@@ -3,6 +3,7 @@ import { BackupError, textsOf } from '@troupe/core/internal'
 import { replayRaft, restoreRaft } from '../../consensus/raft/backup.ts'
 import type { RaftStorage } from '../../consensus/raft/storage.ts'
 import { replacingView } from '../bootstrap.ts'
+import { groupStore, hasWrites } from '../listing.ts'
 import type { LocalReplica } from '../local-replica.ts'
 import type { Settings } from '../options.ts'
 import type { HostMessages } from '../roster.ts'
@@ -34,6 +35,8 @@ export interface Replacement {
   readonly backup: { readonly source: Ref<ChunkSource>; readonly hasWrites: boolean } | null
   /** Whether the current history ends even if it has writes. */
   readonly force: boolean
+  /** A unique name of the backup. It joins the lineage, so that a repeated restore knows its own work. */
+  readonly origin?: string
 }
 
 /** A `BackupError` as plain data, because an error loses its class between nodes. */
@@ -123,9 +126,8 @@ export class Agent {
   }
 
   /** The current history serves until the new state is stored and has been read back. */
-  async #replace({ backup, force }: Replacement): Promise<string | Refusal> {
-    const { settings, replica, reports } = this.#parts
-    const hasWrites = backup?.hasWrites === true
+  async #replace({ backup, force, origin }: Replacement): Promise<string | Refusal> {
+    const { system, settings, replica, reports } = this.#parts
     try {
       await replica.replaceHistory(
         async (storage, id) => {
@@ -133,8 +135,14 @@ export class Agent {
         },
         (id) => {
           const all = reports()
-          if (!force) checkEmpty(all, settings)
-          return replacingView({ ...idOf(all[0]!), id }, settings, all, { hasWrites, force })
+          if (!force) checkEmpty(all, settings.name)
+          const listed = system.extension(groupStore).current?.marksOf(settings.name)?.listed ?? []
+          return replacingView({ ...idOf(all[0]!), id }, settings, all, {
+            hasWrites: backup?.hasWrites === true,
+            force,
+            listed,
+            origin,
+          })
         },
       )
     } catch (error) {
@@ -161,8 +169,8 @@ export class Agent {
 }
 
 /** @throws {BackupError} if the group has writes */
-export function checkEmpty(reports: readonly Report[], { name }: Settings): void {
-  if (!reports.some(({ view, hasWrites }) => hasWrites || view?.hasWrites === true)) return
+export function checkEmpty(reports: readonly Report[], name: string): void {
+  if (!hasWrites(reports)) return
   const what = `nothing was restored: replica group "${name}" already has writes`
   throw new BackupError('has-data', `${what}; set "force" to replace its state`)
 }

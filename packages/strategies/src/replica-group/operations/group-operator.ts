@@ -1,10 +1,19 @@
 import { type ActorSystem, AskError, InvalidOptionError, type Ref } from '@troupe/core'
-import { BackupError } from '@troupe/core/internal'
+import { BackupError, nodeOf, patiently } from '@troupe/core/internal'
 import { GroupUnavailableError } from '../errors.ts'
-import type { Settings } from '../options.ts'
+import { hasWrites, isOnDisk, objectionOf, objectorOf } from '../listing.ts'
 import type { HostMessages } from '../roster.ts'
-import { statusOf } from '../status.ts'
-import { type Drain, drainOf, hasEnded, isUsable, primaryOf, type Report, type View, type ViewMember } from '../view.ts'
+import {
+  type Drain,
+  drainOf,
+  hasEnded,
+  isUsable,
+  lineageOf,
+  primaryOf,
+  type Report,
+  type View,
+  type ViewMember,
+} from '../view.ts'
 import { checkEmpty, type Replacement, type SurveyedHost } from './agent.ts'
 import { type ChunkSource, pullChunks } from './chunks.ts'
 
@@ -15,7 +24,23 @@ export interface Deadline {
   readonly signal: AbortSignal | undefined
 }
 
+/** A group at one moment. */
+export interface GroupState {
+  /** The ids of its history, and of all earlier ones. */
+  readonly ids: readonly string[]
+  /** See `lineageOf`. */
+  readonly lineage: readonly string[]
+  readonly hasWrites: boolean
+  readonly isOnDisk: boolean
+  /** Why it has no primary; null if it has one. */
+  readonly outage: string | null
+  /** Why its state is not the one that the cluster lists; null if it is. */
+  readonly doubt: string | null
+}
+
 const POLL_MS = 100
+/** The host on another node answers a survey within this time. */
+const SURVEY_MS = 5_000
 /** Longer than an election. */
 const ELECTION_MS = 3_000
 /** A recovery that can begin does so within this time. */
@@ -66,15 +91,23 @@ class Survey {
 /** Operates one group from this node. Each operation sends orders to hosts, and watches their reports until they show the result. */
 export class GroupOperator {
   readonly #system: ActorSystem
-  readonly #settings: Settings
+  readonly #name: string
+  readonly #problemOf: (reports: readonly Report[]) => string | null
   readonly #host: Ref<HostMessages>
   readonly #title: string
 
-  constructor(system: ActorSystem, settings: Settings, host: Ref<HostMessages>) {
+  /** @param host that of this node, or of another one */
+  constructor(
+    system: ActorSystem,
+    name: string,
+    host: Ref<HostMessages>,
+    problemOf: (reports: readonly Report[]) => string | null,
+  ) {
     this.#system = system
-    this.#settings = settings
+    this.#name = name
+    this.#problemOf = problemOf
     this.#host = host
-    this.#title = `replica group "${settings.name}"`
+    this.#title = `replica group "${name}"`
   }
 
   /** The names of the nodes that are connected, have a replica, or are drained. */
@@ -168,12 +201,30 @@ export class GroupOperator {
 
   // The state
 
+  /** @throws {GroupUnavailableError} if a node does not answer */
+  async state(): Promise<GroupState> {
+    const first = await this.#survey(0)
+    // The report of a first write may still be on its way.
+    const { view, reports, primary } = first.primary === undefined ? first : await this.#survey(0, first.primary.host)
+    const objector = objectorOf(reports)
+    return {
+      ids: view === null ? [] : [view, ...view.ancestors].map(({ history }) => history),
+      lineage: view === null ? [] : lineageOf(view),
+      hasWrites: hasWrites(reports),
+      isOnDisk: view !== null && isOnDisk(view),
+      outage: primary === undefined ? (this.#problemOf(first.reports) ?? `${this.#title} has no primary`) : null,
+      doubt: objector === undefined ? null : objectionOf(objector, this.#name),
+    }
+  }
+
   /** Reads from a backup replica if it can, so that the primary keeps serving, and from this node if that has one. */
   async *backup(deadline: Deadline): AsyncGenerator<Uint8Array, void, undefined> {
     let cause: unknown
     for (let round = 0; round === 0 || this.#system.clock.now() < deadline.untilMs; round++) {
-      const { hosts, view } = await this.#survey(round === 0 ? 0 : POLL_MS)
+      const { hosts, view, reports } = await this.#survey(round === 0 ? 0 : POLL_MS)
       deadline.signal?.throwIfAborted()
+      const objector = objectorOf(reports)
+      if (objector?.obstacle === 'lost') throw new BackupError('unavailable', objectionOf(objector, this.#name))
       const holders = ['backup', 'primary'].flatMap((phase) =>
         hosts.filter(({ report }) => report.replica.phase === phase && report.view?.history === view?.history),
       )
@@ -213,7 +264,7 @@ export class GroupOperator {
       survey.usable.length > 0 && survey.hasQuorum && (order.force || survey.primary !== undefined)
     const before = await this.#until(deadline, mayStart)
     if (before === null) throw await this.#unavailable('is unchanged')
-    if (!order.force) checkEmpty(before.reports, this.#settings)
+    if (!order.force) checkEmpty(before.reports, this.#name)
 
     const startedMs = this.#system.clock.now()
     const history = await before.usable[0]!.host.ask('$replace', order, NO_TIMEOUT).catch((error: unknown) => {
@@ -227,7 +278,7 @@ export class GroupOperator {
     const untilMs = deadline.untilMs + (this.#system.clock.now() - startedMs)
     const after = await this.#until({ ...deadline, untilMs }, (survey) => {
       const outdated = survey.reports.filter(({ view }) => view?.history === old.history)
-      if (!order.force) checkEmpty(outdated, this.#settings)
+      if (!order.force) checkEmpty(outdated, this.#name)
       return hasReplaced(survey, old, history)
     })
     if (after === null) throw await this.#unavailable('does not serve its new state yet')
@@ -241,8 +292,14 @@ export class GroupOperator {
 
   // Waiting
 
-  async #survey(afterMs: number): Promise<Survey> {
-    return new Survey(await this.#host.ask('$survey', afterMs, NO_TIMEOUT))
+  async #survey(afterMs: number, host: Ref<HostMessages> = this.#host): Promise<Survey> {
+    if (nodeOf(host) === this.#system.uid) return new Survey(await host.ask('$survey', afterMs, NO_TIMEOUT))
+    try {
+      return new Survey(await patiently(host, SURVEY_MS, (options) => host.ask('$survey', afterMs, options)))
+    } catch (cause) {
+      if (!(cause instanceof AskError)) throw cause
+      throw new GroupUnavailableError(`a node of ${this.#title} does not answer; repeat the call`, { cause })
+    }
   }
 
   /** @returns null at the deadline */
@@ -261,7 +318,7 @@ export class GroupOperator {
   }
 
   async #unavailable(outcome: string): Promise<GroupUnavailableError> {
-    const { problem } = statusOf((await this.#survey(0)).reports, this.#settings)
+    const problem = this.#problemOf((await this.#survey(0)).reports)
     return new GroupUnavailableError(`${this.#title} ${outcome}: ${problem ?? 'see its status, and raise the timeout'}`)
   }
 }

@@ -1,10 +1,12 @@
-import { type ActorSystem, type Extension, extension, InvalidOptionError, type Ref } from '@troupe/core'
+import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
 import { BackupError, checkOptions, checkSystem, is, storeActions } from '@troupe/core/internal'
-import type { Settings } from '../options.ts'
+import { groupStore } from '../listing.ts'
+import { GROUP_NAME, type Settings } from '../options.ts'
 import type { HostMessages } from '../roster.ts'
 import { bytesOf, checked, type GroupBackupChunks, type GroupBackupSummary } from './backup-format.ts'
 import { offerChunks } from './chunks.ts'
-import { type Deadline, GroupOperator } from './group-operator.ts'
+import { addGroup, findOperator, joinedGroups } from './directory.ts'
+import type { Deadline, GroupOperator } from './group-operator.ts'
 
 /** Options of the methods of {@link ReplicaGroups}. */
 export interface GroupActionOptions {
@@ -18,14 +20,8 @@ const SHORT_MS = 30_000
 const LONG_MS = 600_000
 const OPTIONS = { timeoutMs: is.number(1), signal: is.object }
 
-/** The groups of a node, by name. */
-const operators: Extension<Map<string, GroupOperator>> = /* @__PURE__ */ extension(
-  'group-operators',
-  () => new Map<string, GroupOperator>(),
-)
-
 /**
- * Operates the replica groups that this node has joined, as `store(system)` does for keyspaces and entities. The node needs no replica.
+ * Operates replica groups, as `store(system)` does for keyspaces and entities. `drain` and `remove` cover those that this node has joined.
  *
  * ```ts
  * await pipeline(replicaGroups(system).backup('board'), createWriteStream('board.backup'))
@@ -38,7 +34,8 @@ export function replicaGroups(system: ActorSystem): ReplicaGroups {
 
 /** Lets `replicaGroups`, the store and the console operate a group through this node. */
 export function offerGroup(system: ActorSystem, settings: Settings, host: Ref<HostMessages>): void {
-  system.extension(operators).set(settings.name, new GroupOperator(system, settings, host))
+  addGroup(system, settings, host)
+  system.extension(groupStore).current?.joined(settings.name)
   system.extension(storeActions).groups ??= new ReplicaGroups(system)
 }
 
@@ -52,7 +49,7 @@ export class ReplicaGroups {
 
   /** The names of the nodes that have joined a group and are connected, have a replica, or are drained. */
   async nodes(): Promise<readonly string[]> {
-    const all = await Promise.all([...this.#system.extension(operators).values()].map((group) => group.nodes()))
+    const all = await Promise.all([...this.#system.extension(joinedGroups).values()].map((group) => group.nodes()))
     return [...new Set(all.flat())].sort()
   }
 
@@ -96,14 +93,15 @@ export class ReplicaGroups {
    */
   async *backup(group: string, options: GroupActionOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkOptions('backup', options, OPTIONS)
-    yield* this.#group('backup', group).backup(this.#deadline(options, SHORT_MS))
+    const operator = (await this.#find(group)) ?? this.#unknown('backup', group)
+    yield* operator.backup(this.#deadline(options, SHORT_MS))
   }
 
   /**
    * Verifies a whole backup, and makes it the state of a group without writes. The group serves during the upload. Requests then wait
    * until the replicas have copied the state.
    *
-   * @param read opens the backup. It is called twice
+   * @param read opens the backup of the group, or on a node with a store that of the cluster. It is called twice
    * @param options `force` also replaces a state with writes, which are then lost
    * @returns rejects with {@link BackupError}, {@link NewerFormatError} or {@link GroupUnavailableError}
    */
@@ -120,14 +118,15 @@ export class ReplicaGroups {
         'a function that opens the backup, because it is read twice',
         read,
       )
-    const operator = this.#group('restore', group)
-    const { summary, hasWrites } = await checked(read())
+    const operator = (await this.#find(group)) ?? this.#unknown('restore', group)
+    const open = (): GroupBackupChunks => this.#system.extension(groupStore).extract(group, read())
+    const { summary, hasWrites } = await checked(open())
     if (summary.group !== group)
       throw new BackupError(
         'mismatch',
         `this is a backup of replica group "${summary.group}"; restore it into that group`,
       )
-    const source = offerChunks(this.#system, bytesOf(read()))
+    const source = offerChunks(this.#system, bytesOf(open()))
     try {
       const order = { backup: { source, hasWrites }, force: options.force === true }
       await operator.replace(order, this.#deadline(options, LONG_MS))
@@ -138,14 +137,17 @@ export class ReplicaGroups {
   }
 
   /**
-   * Permanently deletes the state of a group, with its files. The group starts again empty.
+   * Permanently deletes the state of a group, with its files. The group starts again empty. One that no node runs leaves the cluster's list.
    *
    * @returns the offline nodes that still have a replica, which they delete when they return. Rejects with {@link GroupUnavailableError}
    */
   async delete(group: string, options: GroupActionOptions = {}): Promise<{ readonly missed: readonly string[] }> {
     checkOptions('delete', options, OPTIONS)
-    const order = { backup: null, force: true }
-    return { missed: await this.#group('delete', group).replace(order, this.#deadline(options, SHORT_MS)) }
+    const operator = await this.#find(group)
+    if (operator !== null)
+      return { missed: await operator.replace({ backup: null, force: true }, this.#deadline(options, SHORT_MS)) }
+    const wasListed = await this.#system.extension(groupStore).current?.deleteDropped(group)
+    return wasListed === true ? { missed: [] } : this.#unknown('delete', group)
   }
 
   async #setDraining(call: 'drain' | 'undrain', node: string, options: GroupActionOptions): Promise<void> {
@@ -155,17 +157,19 @@ export class ReplicaGroups {
     await Promise.all(groups.map((group) => group.drain(node, call === 'drain' ? 'drained' : null, deadline)))
   }
 
-  #group(call: string, name: string): GroupOperator {
-    const all = this.#system.extension(operators)
-    const group = all.get(name)
-    if (group !== undefined) return group
-    const expected = `the name of a replica group that this node has joined: ${[...all.keys()].join(', ') || 'it has none'}`
+  async #find(name: string): Promise<GroupOperator | null> {
+    return typeof name === 'string' && GROUP_NAME.test(name) ? findOperator(this.#system, name) : null
+  }
+
+  #unknown(call: string, name: string): never {
+    const joined = [...this.#system.extension(joinedGroups).keys()].join(', ') || 'none'
+    const expected = `the name of a replica group that a running node has joined; this node has joined: ${joined}`
     throw new InvalidOptionError(call, 'group', expected, name)
   }
 
   async #groupsWith(call: string, node: string): Promise<readonly GroupOperator[]> {
     const found: GroupOperator[] = []
-    for (const group of this.#system.extension(operators).values())
+    for (const group of this.#system.extension(joinedGroups).values())
       if ((await group.nodes()).includes(node)) found.push(group)
     if (found.length > 0) return found
     const expected = `the name of a node that is online or still has replicas: ${(await this.nodes()).join(', ')}`
