@@ -115,6 +115,27 @@ test('requests during reloads take effect once, and a running job is not blamed 
   t.deepEqual(log, [])
 })
 
+test('a reload lets a running handler finish, and does not repeat it', async (t) => {
+  const { world, during, load } = await developmentServer(t)
+  const system = await load()
+  const runs = []
+  const payingWith = (code) =>
+    entity(protocol('order'), (ctx) => ({
+      async pay() {
+        runs.push(code)
+        await ctx.sleep(300)
+        return code
+      },
+    }))
+  const order = entities(system, payingWith('old')).get('a')
+  await during(order.ask('pay'))
+  const running = order.ask('pay')
+  await world.advance(100)
+  entities(system, payingWith('new'))
+  t.deepEqual(await during(Promise.all([running, order.ask('pay')])), ['old', 'new'])
+  t.deepEqual(runs, ['old', 'old', 'new'])
+})
+
 test('a reload continues a run with the new code, and replaces the worker of a queue', async (t) => {
   const { world, during, load } = await developmentServer(t)
   const worked = []

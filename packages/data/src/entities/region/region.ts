@@ -126,7 +126,7 @@ export class RegionNode {
   reload(definition: Entity<never>): void {
     this.type.definition = definition
     this.#program = programOf(definition)
-    this.claims.endAll()
+    for (const { shard } of this.claims.claimed.values()) shard.drain.afterHandlers(() => shard.end())
   }
 
   actor(): Actor<Region> {

@@ -6,7 +6,7 @@ import { drainingProtocol, drainShards } from '../../embedded/control/drains.ts'
 import { entities, entity, job, memoryEngine, store } from '../../index.ts'
 
 /** Nodes whose entities run one job after another. `starts` has the name of each job that has started. */
-async function start(names, { hasEngine = false, copies, ...options }) {
+async function start(names, { hasEngine = false, copies, newer, ...options }) {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
   const site = {
     world,
@@ -35,12 +35,14 @@ async function start(names, { hasEngine = false, copies, ...options }) {
             node.compute(ms)
             return name
           },
-          async call({ id, ms, next }) {
+          async call({ id, ms, next, computeMs = 0 }) {
             site.calls.push(id)
+            node.compute(computeMs)
             await new Promise((resolve) => system.after(ms, resolve))
             if (next !== undefined) await all.get(next).ask('compute', 0)
             return name
           },
+          ...(name === newer && { added: () => name }),
           pad(bytes) {
             state.padding = 'x'.repeat(bytes)
           },
@@ -60,6 +62,17 @@ async function start(names, { hasEngine = false, copies, ...options }) {
   await world.advance(8_000)
   site.askAll = (message, payloadOf) =>
     site.during(Promise.all(KEYS.map((key, i) => site.all.get(key).ask(message, payloadOf(i)))))
+  /** Calls each entity again and again. @returns the nodes that have answered */
+  site.keepCalling = async (forMs, payloadOf) => {
+    const untilMs = world.nowMs + forMs
+    const hosts = new Set()
+    const callers = KEYS.map(async (key, i) => {
+      for (let n = 0; world.nowMs < untilMs; n++)
+        hosts.add(await site.all.get(key).ask('call', { id: `${key} ${n}`, ...payloadOf(i, key) }))
+    })
+    await Promise.all(callers)
+    return hosts
+  }
   site.drain = async (name) => {
     const { nodes } = await site.during(site.all.status())
     await site.during(site.all.drain(nodes.find((node) => node.name === name).id))
@@ -113,20 +126,37 @@ for (const hasEngine of [false, true]) {
   for (const ms of [400, 3_000])
     slowTest(`a new node repeats no handler that awaits ${ms} ms (P6), engine: ${hasEngine}`, async (t) => {
       const site = await start(['a', 'b'], spread)
-      const untilMs = site.world.nowMs + 15_000
-      const hosts = new Set()
-      const callers = KEYS.map(async (key, i) => {
-        for (let n = 0; site.world.nowMs < untilMs; n++)
-          hosts.add(await site.all.get(key).ask('call', { id: `${key} ${n}`, ms: ms + 17 * i, next: `next-${key}` }))
-      })
+      const calling = site.keepCalling(15_000, (i, key) => ({ ms: ms + 17 * i, next: `next-${key}` }))
       await site.world.advance(1_000)
       site.add('c')
-      await site.during(Promise.all([site.world.boot('c'), ...callers]))
+      const [hosts] = await site.during(Promise.all([calling, site.world.boot('c')]))
       t.deepEqual(repeated({ starts: site.calls }), [])
       if (ms < 1_000) t.true(hosts.has('c'))
       await site.world.advance(8_000)
       t.true((await site.askAll('compute', () => 0)).includes('c'))
     })
+
+  slowTest(`neither a new node nor a drain repeats a quick handler, engine: ${hasEngine} [release]`, async (t) => {
+    const site = await start(['a', 'b'], { ...spread, copies: 2 })
+    const calling = site.keepCalling(12_000, (i) => ({ ms: 70 + i }))
+    await site.world.advance(500)
+    site.add('c')
+    await site.during(site.world.boot('c'))
+    await site.world.advance(4_000)
+    await site.drain('b')
+    t.true((await site.during(calling)).has('c'))
+    t.deepEqual(repeated({ starts: site.calls }), [])
+    t.false((await site.askAll('compute', () => 0)).includes('b'))
+  })
+
+  slowTest(`a shard that is lent to a newer program repeats no handler, engine: ${hasEngine}`, async (t) => {
+    const site = await start(['a', 'b'], { ...spread, newer: 'b' })
+    const calling = site.keepCalling(1_000, (i) => ({ ms: 600 + 17 * i }))
+    await site.world.advance(100)
+    const asks = [...'mnopqrst'].map((key) => site.all.get(key).ask('added'))
+    const [hosts, added] = await site.during(Promise.all([calling, ...asks]))
+    t.deepEqual([hosts.has('a'), added, repeated({ starts: site.calls })], [true, 'b', []])
+  })
 
   slowTest(`the drain of a node repeats no job, engine: ${hasEngine}`, async (t) => {
     const site = await start(['a', 'b', 'c'], { ...spread, copies: 2 })
@@ -147,6 +177,25 @@ for (const hasEngine of [false, true]) {
     t.regex(site.log.join(), /moves with \d+ running jobs?, .*4000 ms \(stopTimeoutMs\)/)
   })
 }
+
+slowTest('the moves of an overloaded type repeat no handler [release]', async (t) => {
+  // Without an engine, this load also delays the heartbeats of a leader, and so causes a failover.
+  const site = await start(['a', 'b', 'c'], { hasEngine: true, shards: 1, stopTimeoutMs: 2_000 })
+  // The job allows no optional move.
+  await site.during(site.all.get('job').ask('start', 1e9))
+  await site.world.advance(11_000)
+  let count = 0
+  const ask = (i) =>
+    site.all.get(`key-${i % 97}`).ask('call', { id: count++, ms: 300, computeMs: 40 }, { timeoutMs: 2_000 })
+  const failedOf = async (forMs) => {
+    let failed = 0
+    await site.world.offer({ perSecond: 35, forMs, request: (i) => ask(i).catch(() => failed++) })
+    return failed
+  }
+  t.true((await failedOf(20_000)) > 0)
+  t.is(await failedOf(10_000), 0)
+  t.deepEqual(repeated({ starts: site.calls }), [])
+})
 
 slowTest('splits and merges of shards repeat no job', async (t) => {
   const site = await start(['a'], { shards: 1, maxShardBytes: 40_000 })

@@ -2,7 +2,7 @@ import type { Cancellable } from '@troupe/core'
 import type { Clearance } from '../../shards/shards.ts'
 import type { Work } from '../crashes/restart-scheduler.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
-import { HandlerDrain } from './handler-drain.ts'
+import { HandlerDrain, MAX_HOLD_MS } from './handler-drain.ts'
 
 /** New jobs wait this long after the latest poll. The move happens meanwhile, or it was abandoned. */
 export const HOLD_MS = 5_000
@@ -14,6 +14,7 @@ const MAX_DRAIN_MS = 5 * 60_000
 const LONG_JOB_MS = 10_000
 /** After a long job has ended, the next jobs count as long for this time. Otherwise each of them would begin another hold. */
 const LONG_JOBS_LAST_MS = 30_000
+const POLL_MS = 20
 
 /** Times are in ms of the system's clock. */
 interface Hold {
@@ -102,17 +103,41 @@ export class Drain {
     if (!isOptional) this.handlers.recordReplies()
     if (isOptional && (this.hasJobs || !this.handlers.poll(false))) return 'draining'
     if (hold.drainedMs === null) {
-      const timeoutMs = Math.min(this.#shard.type.stopTimeoutMs, MAX_DRAIN_MS)
-      // The handlers of an overloaded type never pause, and those that its move interrupts run again.
-      const awaitsHandlers = !isForBalance || this.handlers.hasReplies
-      const isInTime = nowMs - hold.sinceMs < timeoutMs
-      if (isInTime && (this.hasJobs || (awaitsHandlers && !this.handlers.poll(true)))) return 'draining'
+      const timeoutMs = this.#timeoutMs
+      const leftMs = hold.sinceMs + timeoutMs - nowMs
+      // New turns are held only near the move: when the jobs have ended, or their time is nearly over.
+      if (this.hasJobs && leftMs > MAX_HOLD_MS / 2) return 'draining'
+      const isQuiet = isOptional || this.handlers.poll(true)
+      if (leftMs > 0 && (this.hasJobs || !isQuiet)) return 'draining'
       if (this.hasJobs) this.#warn(timeoutMs)
       hold.drainedMs = nowMs
     }
     if (nowMs - hold.drainedMs < MAX_DRAINED_MS || this.#held.size === 0) return 'granted'
     this.#open()
     return 'draining'
+  }
+
+  /**
+   * Calls `move` when the handlers and replies in flight are saved, or their time is over, unless the claim ends first. It is for
+   * the moves that no storage announces.
+   *
+   * @param neededBy the path of an entity that waits for the move. A handler that waits for that entity cannot end before it
+   */
+  afterHandlers(move: () => void, neededBy: string | null = null): void {
+    const { handlers } = this
+    const { clock } = this.#shard.type
+    const untilMs = clock.now() + this.#timeoutMs
+    const check = (): void => {
+      handlers.recordReplies()
+      const isBlocked = neededBy !== null && handlers.awaits(neededBy)
+      if (handlers.poll(true) || isBlocked || clock.now() >= untilMs) move()
+      else this.#shard.after(POLL_MS, check)
+    }
+    check()
+  }
+
+  get #timeoutMs(): number {
+    return Math.min(this.#shard.type.stopTimeoutMs, MAX_DRAIN_MS)
   }
 
   #renewHold(isOptional: boolean, nowMs: number): Hold {

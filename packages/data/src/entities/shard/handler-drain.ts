@@ -2,12 +2,12 @@ import { internalsOf } from '@troupe/core/internal'
 import type { ClaimedShard } from './claimed-shard.ts'
 import type { OutputGate } from './output-gate.ts'
 
-/** A type's optional moves wait for its handlers once one has awaited this long. To repeat a quicker one costs less than a hold. */
+/** A type with only queries makes no move wait until one has awaited this long. To repeat a quicker one costs less than a hold. */
 const SLOW_MS = 100
 /** An optional move does not wait for a handler that has awaited this long. */
 const LONG_MS = 1_000
 /** New turns wait at most this long, for the handlers in flight and for the move. */
-const MAX_HOLD_MS = 2_000
+export const MAX_HOLD_MS = 2_000
 /** No optional hold begins for this time after one that no move has ended, and after a long handler. */
 const RETRY_MS = 10_000
 /** A fallback handler may get any number of names. */
@@ -72,17 +72,13 @@ export class HandlerDrain {
     return this.#longestMs >= LONG_MS || this.#nowMs < this.#retryMs
   }
 
-  get hasReplies(): boolean {
-    return this.#inFlight.keys().some(({ kind }) => kind === 'reply')
-  }
-
   started(handler: Awaiting): void {
     const { kind, name } = handler
     const { awaitingNames } = this.#shard.type
     this.#inFlight.set(handler, this.#nowMs)
     if (kind !== 'query' && name !== null && awaitingNames.size < MAX_AWAITING_NAMES) awaitingNames.add(name)
-    // A move would fail even a quick reply.
-    if (kind === 'reply') this.#expectSlow()
+    // A move would repeat even a quick handler, or fail its reply.
+    if (kind !== 'query') this.#expectSlow()
   }
 
   ended(handler: Awaiting): void {
@@ -92,7 +88,7 @@ export class HandlerDrain {
     if (handler.kind !== 'reply') this.#lastEnded = handler
   }
 
-  /** Notices the first slow handler of the type. */
+  /** Notices the first slow query of the type. */
   update(): void {
     if (!this.#shard.type.hasSlowHandlers && this.#longestMs >= SLOW_MS) this.#expectSlow()
   }
@@ -144,9 +140,11 @@ export class HandlerDrain {
    */
   hold(entity: Waking, path: string, next: Next | null): boolean {
     if (this.#holdsUntilMs === null || (this.#isRequired && !this.#mayAwait(next))) return false
-    const remainingMs = next?.remainingMs() ?? null
+    const { load, types } = this.#shard.type
+    // The asks of an overloaded type are all short of time, and only its move saves them.
+    const remainingMs = load.isOverloaded ? null : (next?.remainingMs() ?? null)
     if (remainingMs !== null && remainingMs < 2 * (this.#holdsUntilMs - this.#nowMs)) return false
-    for (const { region } of this.#shard.type.types.joined.values()) if (region.awaits(path)) return false
+    for (const { region } of types.joined.values()) if (region.awaits(path)) return false
     this.#held.add(entity)
     return true
   }

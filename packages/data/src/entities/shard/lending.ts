@@ -1,7 +1,7 @@
 /** Finds a node whose program has what an entity needs, during a rolling update or after a rollback. */
 import type { Ref } from '@troupe/core'
 import { handlerOf } from '../api/handlers.ts'
-import { type Need, packProgramQuery, type Region } from '../format/region-protocol.ts'
+import { type Need, packProgramQuery, pathOf, type Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { declaredBy } from './dry-run.ts'
 import type { HostedType } from './hosted-type.ts'
@@ -20,8 +20,10 @@ export async function lend(shard: ClaimedShard, key: string, need: Need): Promis
   // After an await, asks are no longer attributed to the entity.
   await undefined
   const region = await firstAble(type.router.regions, shard, key, need)
-  if (region !== null) shard.lendTo(region)
-  return region !== null
+  if (region === null) return false
+  await new Promise<void>((resolve) => shard.drain.afterHandlers(resolve, pathOf(type.name, key)))
+  shard.lendTo(region)
+  return true
 }
 
 /** The first of some nodes to answer that its program has what an entity needs; null if none does. */
