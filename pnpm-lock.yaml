@@ -666,9 +666,6 @@ importers:
       '@troupe/strategies':
         specifier: workspace:^
         version: link:../strategies
-      croner:
-        specifier: ^11.2.3
-        version: 11.2.3
       sorted-btree:
         specifier: ^2.1.0
         version: 2.1.0
@@ -857,6 +854,9 @@ importers:
       '@troupe/core':
         specifier: workspace:^
         version: link:../core
+      croner:
+        specifier: ^11.2.3
+        version: 11.2.3
     devDependencies:
       '@troupe/test-tools':
         specifier: workspace:^

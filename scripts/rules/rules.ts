@@ -57,15 +57,15 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'this adapter imports @troupe/core and socket.io-adapter only',
   },
   strategies: {
-    allowed: (specifier) => specifier === '@troupe/core' || specifier === '@troupe/core/internal',
+    allowed: (specifier) => /^(@troupe\/core(\/internal)?|croner)$/.test(specifier),
     wayOut:
-      'strategies decide and do no I/O: import @troupe/core only, or make an adapter entry (ADAPTERS in scripts/rules/rules.ts)',
+      'strategies decide and do no I/O: import @troupe/core and croner only, or make an adapter entry (ADAPTERS in scripts/rules/rules.ts)',
   },
   data: {
     allowed: (specifier) =>
-      /^(@troupe\/(core|strategies)(\/|$)|croner$|react$|@langchain\/|sorted-btree(\/|$))/.test(specifier),
+      /^(@troupe\/(core|strategies)(\/|$)|react$|@langchain\/|sorted-btree(\/|$))/.test(specifier),
     wayOut:
-      'data imports @troupe/core, @troupe/strategies, croner, sorted-btree, react in react.ts, and @langchain/* in langgraph/',
+      'data imports @troupe/core, @troupe/strategies, sorted-btree, react in react.ts, and @langchain/* in langgraph/',
   },
   workflows: {
     allowed: (specifier) => /^@troupe\/(core(\/internal|\/client)?|data(\/client|\/internal)?)$/.test(specifier),

@@ -1,3 +1,4 @@
+export type { AlarmOptions, AlarmTime, GivenUp, PendingAlarm } from '@troupe/strategies/internal'
 export type { BackupOptions } from './backup/backup.ts'
 export type { EntityName, RestoredEntity } from './backup/entity-restore.ts'
 export { exportBackup } from './backup/export.ts'
@@ -23,8 +24,6 @@ export type { Engine } from './engine/engine.ts'
 export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory/memory-engine.ts'
 export type { Outbox, OutboxJobOptions } from './engine/outbox.ts'
 export {
-  type AlarmOptions,
-  type AlarmTime,
   type ContextAskOptions,
   type Entity,
   type EntityContext,
@@ -34,9 +33,7 @@ export {
   type EntityRows,
   type EventOptions,
   entity,
-  type GivenUp,
   type NumberedEvent,
-  type PendingAlarm,
   type RowRange,
   type StateOptions,
 } from './entities/api/entity.ts'

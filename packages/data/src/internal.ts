@@ -1,5 +1,6 @@
 // For the console, the command, the server and workflows: these may change with any version.
 
+export { nextTime } from '@troupe/strategies/internal'
 export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
 export { groupIn } from './backup/format.ts'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
@@ -21,7 +22,6 @@ export { REMEMBERED_MS } from './entities/format/region-protocol.ts'
 export { AUTOMATIC_PREFIX, areDifferent, KeyReusedError } from './entities/format/request-ids.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
-export { nextTime } from './entities/turn/schedule.ts'
 export { outsideOfShards } from './shards/busy-time.ts'
 export { clusterRelease } from './shards/cluster-release.ts'
 export { groupNamed } from './shards/group-marks.ts'

@@ -20,4 +20,22 @@ export type { GroupState } from './replica-group/operations/group-operator.ts'
 export { eraseGroup } from './replica-group/replica-storage.ts'
 export { QuorumRegister } from './replication/quorum-register.ts'
 export { type BuiltInReplication, isBuiltIn } from './replication/strategy.ts'
+export {
+  ALARM_OPTIONS,
+  type AlarmOptions,
+  type AlarmTime,
+  type AnyAlarmOptions,
+  DEFAULT_RETRY,
+  dueTime,
+  type GivenUp,
+  nextTime,
+  type PendingAlarm,
+  type Repetition,
+  type Retry,
+  retryOf,
+  scheduleProblemOf,
+  slotOf,
+  timeAfter,
+} from './time/alarms.ts'
+export { type ClusterClock, clusterClockOf } from './time/cluster-clock.ts'
 export { isZone, machineOf, overlapOf, storeZone } from './topology.ts'

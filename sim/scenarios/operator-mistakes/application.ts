@@ -14,13 +14,13 @@ import {
   type Store,
   store,
 } from '@troupe/data'
+import { clusterClockOf } from '@troupe/strategies/internal'
 import { PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import type { SimulatedNode } from '@troupe/testkit'
 import { faultsOf } from '../../../packages/console/src/cluster-view.ts'
 import type { Fault } from '../../../packages/console/src/health/fault.ts'
 import { checkReadiness } from '../../../packages/console/src/readiness.ts'
 import { Consensus } from '../../../packages/data/src/embedded/replication/consensus.ts'
-import { clusterClockOf } from '../../../packages/data/src/time/cluster-clock.ts'
 import { HALF_DEFAULTS } from '../../shared/checks/members.ts'
 import { placementOf } from '../../shared/faults/cpu-load.ts'
 import { withFillingDisk } from '../../shared/faults/disk-space.ts'

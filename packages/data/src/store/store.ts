@@ -1,6 +1,6 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
 import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
-import { groupStore, isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
+import { clusterClockOf, groupStore, isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
@@ -32,7 +32,6 @@ import {
 } from '../shards/status.ts'
 import { CURRENT, isRelease, releaseNamed } from '../shards/versions.ts'
 import type { DroppedType, OutboxBacklog } from '../shards/views.ts'
-import { clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
 import { departedFrom, type RemoveOptions, removeEngineNode, removeNode, withGroups } from './removal.ts'
 

@@ -1,11 +1,11 @@
 // [slow]
+import { clusterClockOf } from '@troupe/strategies/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { EntityCluster } from '../testing/entity-cluster.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
-import { clusterClockOf } from './cluster-clock.ts'
 
 const HOUR = 3_600_000
 const ABC = ['a', 'b', 'c']

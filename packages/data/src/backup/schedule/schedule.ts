@@ -9,13 +9,11 @@ import {
   type Ref,
 } from '@troupe/core'
 import { internalsOf, is, requireOptions, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
-import type { Repetition } from '../../entities/format/alarm.ts'
-import { problemOf } from '../../entities/turn/schedule.ts'
+import { clusterClockOf, type Repetition, scheduleProblemOf } from '@troupe/strategies/internal'
 import { groupList } from '../../groups/group-list.ts'
 import { HELD, localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
 import type { BackupsView } from '../../shards/views.ts'
-import { clusterClockOf } from '../../time/cluster-clock.ts'
 import { sleep } from '../../time/sleep.ts'
 import { areNames } from '../backup.ts'
 import { contentsOf } from '../contents.ts'
@@ -83,7 +81,7 @@ export async function scheduleBackups(
     { timeZone: is.string, name: isName, omit: areNames, restore: is.boolean },
   )
   const repetition = { pattern: options.cron, timeZone: options.timeZone ?? 'UTC' }
-  const problem = problemOf(repetition)
+  const problem = scheduleProblemOf(repetition)
   if (problem !== null)
     throw new InvalidOptionError(
       'scheduleBackups',

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
-import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { type Breakers, breakersOf } from '../breakers.ts'
 import type { Engine, Leases } from '../engine.ts'
 import { Peers } from './peers.ts'

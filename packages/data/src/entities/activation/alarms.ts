@@ -1,5 +1,6 @@
+import { slotOf } from '@troupe/strategies/internal'
 import { assert } from '../../rows/errors.ts'
-import { type Alarm, slotOf } from '../format/alarm.ts'
+import type { Alarm } from '../format/alarm.ts'
 import { intervalOf, MAX_AHEAD_MS } from '../format/recurrence.ts'
 import { rewound } from '../turn/schedule.ts'
 import { Turn } from '../turn/turn.ts'

@@ -7,12 +7,12 @@ import {
   type Context,
   type Handlers,
   type MessageName,
-  type NameAccepting,
   type Payload,
   type Protocol,
   type Ref,
   type Reply,
 } from '@troupe/core'
+import type { AlarmOptions, AlarmTime, PendingAlarm } from '@troupe/strategies/internal'
 import type { Call, CallKind } from '../../engine/outbox.ts'
 import type { EntityAskOptions } from '../live/live.ts'
 import { checkIndexes, type Indexes } from '../row/indexes.ts'
@@ -215,59 +215,6 @@ export interface RowRange<K extends string | number = string | number> {
   /** The list ends before the row that would exceed this size, unless that is its first row. Default: no limit. */
   readonly maxBytes?: number | undefined
 }
-
-/** The time at which an alarm is due, in one of three forms. */
-export type AlarmTime =
-  | { readonly afterMs: number }
-  /** A date, or a time in ms like `Date.now()`. It is measured by the nodes' wall clocks. */
-  | { readonly at: Date | number }
-  /** Repeats by a cron pattern such as `0 8 * * mon-fri`. The time zone is a name like `Europe/Berlin`, by default `UTC`. */
-  | { readonly cron: string; readonly timeZone?: string }
-
-/** The options of an alarm or a job for the message `K` of the protocol `P`. */
-export interface AlarmOptions<P, K extends keyof P> {
-  /** Distinguishes alarms or jobs with the same message: 1 to 128 characters. */
-  readonly id?: string | undefined
-  /**
-   * The entity gives up after this many failures. The count is saved, and restarts and moves do not add to it. A `cron` schedule
-   * continues after the entity gives up. Default: no limit.
-   */
-  readonly attempts?: number | undefined
-  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). Default: always one second. */
-  readonly backoff?: { readonly minMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
-  /**
-   * The time limit of each attempt of a job. When it expires, the `signal` aborts with a `TimeoutError`, and the attempt fails and
-   * can commit nothing more. A restart or a move resets the time. Default: no limit.
-   */
-  readonly timeoutMs?: number | undefined
-  /** The durable message that the entity gets when it gives up. Requires `attempts`. Default: a dead letter. */
-  readonly onGiveUp?: NameAccepting<P, GivenUp<Payload<P, K>[0]>> | undefined
-}
-
-/** An alarm or a job whose last attempt has failed. */
-export interface GivenUp<T = unknown> {
-  readonly name: string
-  readonly id: string | null
-  readonly payload: T
-  /** The message of the last error, cut to 1,000 characters. */
-  readonly error: string
-}
-
-/** An alarm or a job that has not ended. */
-export type PendingAlarm<P> = {
-  [K in MessageName<P>]: {
-    readonly name: K
-    readonly id: string | null
-    readonly payload: Payload<P, K>[0]
-    /** The time at which it is or was due, like `Date.now()`. */
-    readonly atMs: number
-    readonly cron: string | null
-    /** The number of failed attempts. It stays 0 for an alarm without options, whose failures are not saved. */
-    readonly failures: number
-    /** Whether it is a job that has started. */
-    readonly isRunning: boolean
-  }
-}[MessageName<P>]
 
 /** An entity definition: a protocol, and a setup that returns the handlers. */
 export interface Entity<P> {

@@ -1,19 +1,23 @@
 /** Validates the alarms and jobs that an entity sets. */
 
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, internalsOf, is } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
+import {
+  type AlarmTime,
+  type AnyAlarmOptions,
+  DEFAULT_RETRY,
+  dueTime,
+  type PendingAlarm,
+  retryOf,
+} from '@troupe/strategies/internal'
 import type { Activation } from '../activation/activation.ts'
-import type { AlarmTime, PendingAlarm } from '../api/entity.ts'
 import { exposureOf } from '../api/exposure.ts'
 import { handlerOf, roleOf } from '../api/handlers.ts'
-import { type Alarm, DEFAULT_RETRY, type Retry } from '../format/alarm.ts'
+import type { Alarm } from '../format/alarm.ts'
 import type { EntityCodec } from '../format/codec.ts'
-import { type AnyAlarmOptions, dueTime, MAX_MS } from '../runner/declarations.ts'
 import type { AnyProtocol } from '../runner/life.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import { encoded } from '../turn/limits.ts'
-
-const MAX_BACKOFF_MS = 60 * 60_000
 
 /** Validates the arguments of `ctx.alarm` or `ctx.job`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function alarmOf(
@@ -38,18 +42,6 @@ export function alarmOf(
     isRunning: call === 'ctx.job',
     ...(trace !== undefined && { trace }),
   }
-}
-
-function retryOf(call: string, { attempts, backoff, onGiveUp, timeoutMs }: AnyAlarmOptions): Retry | null {
-  if (onGiveUp !== undefined && attempts === undefined)
-    throw new InvalidOptionError(call, 'attempts', 'set together with onGiveUp', attempts)
-  if ((attempts ?? backoff ?? timeoutMs) === undefined) return null
-  checkOptions(`backoff of ${call}`, backoff, {
-    minMs: is.number(1, MAX_MS),
-    maxMs: is.number(backoff?.minMs ?? 1, MAX_MS),
-  })
-  const { minMs = DEFAULT_RETRY.minMs, maxMs = Math.max(minMs, MAX_BACKOFF_MS) } = backoff ?? DEFAULT_RETRY
-  return { attempts: attempts ?? DEFAULT_RETRY.attempts, minMs, maxMs, onGiveUp: onGiveUp ?? null, timeoutMs }
 }
 
 /** Checks that the handlers of an alarm suit its options, and that clients cannot call them. @throws {InvalidOptionError} */

@@ -8,24 +8,29 @@ import {
 } from '@troupe/core'
 import { NoMessageError } from '@troupe/core/hooks/internal'
 import { asDeclined, checkOptions, Forwarded, is, spawnedActor } from '@troupe/core/internal'
+import {
+  ALARM_OPTIONS,
+  type AlarmTime,
+  type AnyAlarmOptions,
+  type PendingAlarm,
+  slotOf,
+} from '@troupe/strategies/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
 import type {
-  AlarmTime,
   ContextAskOptions,
   EntityEvents,
   EntityFollower,
   EntityRows,
   EventOptions,
   NumberedEvent,
-  PendingAlarm,
   StateOptions,
 } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'
-import { type Alarm, slotOf } from '../format/alarm.ts'
+import type { Alarm } from '../format/alarm.ts'
 import { eventNumberOf, eventRow } from '../format/row-keys.ts'
-import { ALARM_OPTIONS, type AnyAlarmOptions, type Declaration } from '../runner/declarations.ts'
+import type { Declaration } from '../runner/declarations.ts'
 import { EntityState } from '../runner/entity-state.ts'
 import type { AnyProtocol, Life } from '../runner/life.ts'
 import { refusalOf } from '../runner/replies.ts'

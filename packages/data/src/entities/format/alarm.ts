@@ -1,3 +1,4 @@
+import { type Repetition, type Retry, slotOf } from '@troupe/strategies/internal'
 import type { Crashes } from '../crashes/poison.ts'
 import { digestOf } from './values.ts'
 
@@ -18,20 +19,6 @@ export interface Alarm {
   readonly isRunning: boolean
   /** The trace context of `ctx.job`. It is not stored, like that of a durable message. */
   readonly trace?: string
-}
-
-/** The schedule of a repeating alarm. */
-export interface Repetition {
-  readonly pattern: string
-  readonly timeZone: string
-}
-
-export interface Retry {
-  readonly attempts: number
-  readonly minMs: number
-  readonly maxMs: number
-  readonly onGiveUp: string | null
-  readonly timeoutMs: number | undefined
 }
 
 /** The interruptions of a job, an alarm or a durable message. A running job without a record has had none. */
@@ -66,19 +53,6 @@ export type PackedAlarm = readonly [
   failures: number,
   isRunning: boolean,
 ]
-
-export const DEFAULT_RETRY: Retry = {
-  attempts: Number.POSITIVE_INFINITY,
-  minMs: 1_000,
-  maxMs: 1_000,
-  onGiveUp: null,
-  timeoutMs: undefined,
-}
-
-/** Identifies an alarm among those of its entity. */
-export function slotOf({ name, id }: Pick<Alarm, 'name' | 'id'>): string {
-  return id === null ? name : `${name}\0${id}`
-}
 
 /** Whether an alarm has no options. A row stores such alarms in a list of their own. */
 export function isPlain({ id, retry, failures, isRunning }: Alarm): boolean {

@@ -5,12 +5,14 @@
  *
  * The deduplication records and the outbox are not replaced, so no request or message is handled twice.
  */
+
 import type { Cancellable } from '@troupe/core'
+import { slotOf } from '@troupe/strategies/internal'
 import { sweepRows } from '../activation/clean-up.ts'
 import { startCommit } from '../activation/commit.ts'
 import { Inbound } from '../activation/inbound.ts'
 import type { Handler } from '../api/handlers.ts'
-import { slotOf, unpackAlarm } from '../format/alarm.ts'
+import { unpackAlarm } from '../format/alarm.ts'
 import { placed } from '../format/placed-keys.ts'
 import { MovedError } from '../format/region-protocol.ts'
 import type { EntityContent, RestoreStep } from '../format/restore-protocol.ts'

@@ -8,6 +8,7 @@ import {
   promiseOf,
 } from '@troupe/core/hooks/internal'
 import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
+import { dueTime } from '@troupe/strategies/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import { recordDeferral, reject, startCommit } from '../activation/commit.ts'
@@ -22,7 +23,7 @@ import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } fr
 import type { Awaiting } from '../shard/handler-drain.ts'
 import { type Result, Turn } from '../turn/turn.ts'
 import { Background } from './background.ts'
-import { type Declaration, declareAlarms, dueTime } from './declarations.ts'
+import { type Declaration, declareAlarms } from './declarations.ts'
 import type { EntityState } from './entity-state.ts'
 import { encodeAnswer, Replies } from './replies.ts'
 import type { Runner } from './runner.ts'

@@ -1,6 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { neverRefused } from '@troupe/core/internal'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
+import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { answerDrain, type Draining, drainingProtocol } from '../../embedded/control/drains.ts'
 import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
 import type { Growth } from '../../embedded/host/growth.ts'
@@ -14,7 +15,6 @@ import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, type ShardMap } from '../../shards/shard-map.ts'
 import { isLargeBatch, type ShardListener, type Shards } from '../../shards/shards.ts'
 import type { WritePause } from '../../shards/write-pause.ts'
-import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { byEntity } from '../format/row-keys.ts'
 
 export interface ReplicatedShardsOptions extends ConsensusOptions {

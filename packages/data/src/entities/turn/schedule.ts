@@ -1,7 +1,7 @@
 /** Computes when the alarms of an entity are due. */
 
-import { Cron } from 'croner'
-import { type Alarm, type Repetition, slotOf } from '../format/alarm.ts'
+import { nextTime, slotOf } from '@troupe/strategies/internal'
+import type { Alarm } from '../format/alarm.ts'
 import { MAX_AHEAD_MS } from '../format/recurrence.ts'
 import type { Turn } from './turn.ts'
 
@@ -29,11 +29,6 @@ export function nextOccurrence(alarm: Alarm, wallMs: number): Alarm | null {
   return atMs === null ? null : { ...alarm, atMs, failures: 0, isRunning: false }
 }
 
-/** @returns null if there is none */
-export function nextTime({ pattern, timeZone }: Repetition, afterMs: number): number | null {
-  return new Cron(pattern, { timezone: timeZone }).nextRun(new Date(afterMs))?.getTime() ?? null
-}
-
 /**
  * Moves a recurring alarm back to its next time, if it would skip several. One skipped time may be the one that has fired early.
  *
@@ -48,16 +43,4 @@ export function rewound(alarm: Alarm, everyMs: number | null, wallMs: number): A
   if (alarm.isRunning || alarm.atMs <= wallMs + MAX_AHEAD_MS) return null
   const atMs = after(wallMs)
   return after(atMs) < alarm.atMs ? { ...alarm, atMs } : null
-}
-
-/** @returns null for a valid schedule */
-export function problemOf({ pattern, timeZone }: Repetition): string | null {
-  // Croner would treat it as a date, which fires only once.
-  if (pattern.includes(':')) return 'for a single date, use `at`'
-  const result: { readonly valid: boolean; readonly message?: string } = Cron.validate(pattern, { timezone: timeZone })
-  return result.valid ? null : String(result.message)
-}
-
-export function timeAfter(latestWallMs: number, delayMs: number): number {
-  return Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(latestWallMs + delayMs))
 }

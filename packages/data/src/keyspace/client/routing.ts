@@ -1,5 +1,6 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
 import { textsOf } from '@troupe/core/internal'
+import type { ClusterClock } from '@troupe/strategies/internal'
 import type { Growth } from '../../embedded/host/growth.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'
 import { HELD } from '../../local/local-data.ts'
@@ -20,7 +21,6 @@ import type { RequestMeter } from '../../shards/meters.ts'
 import { timeLeftMs } from '../../shards/replies.ts'
 import { groupName, rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import type { WritePause } from '../../shards/write-pause.ts'
-import type { ClusterClock } from '../../time/cluster-clock.ts'
 
 export interface ClientOptions extends Named {
   readonly partition: Partition

@@ -11,7 +11,6 @@ import {
   type Ref,
 } from '@troupe/core'
 import { internalsOf, logRetry } from '@troupe/core/internal'
-import { sleep } from './sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000
@@ -147,7 +146,7 @@ export class ClusterClock implements Clock {
 
   /** Resolves when `isCompared` is true. */
   async compared(): Promise<void> {
-    while (!this.isCompared) await sleep(this.#system, STEP_MS / 5)
+    while (!this.isCompared) await new Promise<void>((resolve) => this.#system.after(STEP_MS / 5, resolve))
   }
 
   /** Compares this node's clock with a time that the database has reported, in answer to a query sent at `sentMs`. */
