@@ -37,6 +37,7 @@ export { wrapEmit } from './transport/wrap-emit.ts'
 
 // Time, disks and memory
 
+export { wrongId } from './actor/ask/ask.ts'
 export { Admission } from './runtime/admission.ts'
 export { backoffMs } from './runtime/backoff.ts'
 export { isShortage, NewerFormatError, Serial } from './runtime/disk.ts'

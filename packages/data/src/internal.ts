@@ -1,6 +1,6 @@
 // For the console, the command, the server and workflows: these may change with any version.
 
-export { nextTime } from '@troupe/strategies/internal'
+export { KeyReusedError, nextTime } from '@troupe/strategies/internal'
 export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
 export { groupIn } from './backup/format.ts'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
@@ -19,7 +19,7 @@ export { type Restart, restartScheduler, type Work } from './entities/crashes/re
 export { isFinal, unmarked } from './entities/format/outcome.ts'
 export type { Interval } from './entities/format/recurrence.ts'
 export { REMEMBERED_MS } from './entities/format/region-protocol.ts'
-export { AUTOMATIC_PREFIX, areDifferent, KeyReusedError } from './entities/format/request-ids.ts'
+export { AUTOMATIC_PREFIX, areDifferent } from './entities/format/request-ids.ts'
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
 export { outsideOfShards } from './shards/busy-time.ts'

@@ -57,6 +57,7 @@ export { StaleContextError } from '../errors.ts'
 // For strategies
 
 export { builtIn, hosted, urgent, withReads, withRuntimeCheck } from '../actor/actor.ts'
+export { REQUEST_ID } from '../actor/ask/ask.ts'
 export { hasRunHandler, hasRunNoHandler, relayedByRouter } from '../actor/ask/ask-failure.ts'
 export { throughQueue } from '../actor/ask/overload.ts'
 export { reportingHeldUp } from '../actor/ask/pending-ask.ts'
@@ -64,6 +65,7 @@ export { isDeclined } from '../actor/ask/replied.ts'
 export { relay } from '../actor/cell/answering.ts'
 export { askTimeoutOf } from '../actor/cell/incarnation.ts'
 export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
+export { LocalRef } from '../actor/cell/local-ref.ts'
 export { abortSignalOf } from '../actor/cell/resources.ts'
 export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
@@ -94,6 +96,15 @@ export { isNodeDown, whenSilent } from '../remoting/peers/remote-ref.ts'
 export { type DueAsk, type EarlierQueue, LATER_WORK } from '../runtime/admission.ts'
 export { checkFormat } from '../runtime/disk.ts'
 export { RenewedSet } from '../runtime/renewed.ts'
+export {
+  type OutputOptions,
+  type OutputOwner,
+  type OutputPublisher,
+  type OutputRequest,
+  OWN_OUTPUT,
+  type Publisher,
+  publisherOf,
+} from '../rx/output.ts'
 export { resumeAfterWork } from '../supervision/strategies.ts'
 export { hasWithdrawn } from '../system/receptionist.ts'
 

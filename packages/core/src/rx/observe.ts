@@ -261,8 +261,8 @@ class Observation {
     this.#subscriber.next(value)
   }
 
-  #total({ sent, end }: Total): void {
-    this.#reached(sent)
+  #total({ sent, end, isEstimate }: Total): void {
+    this.#reached(sent, isEstimate)
     // The watch notice says how the actor has terminated.
     if (end === 'terminated') this.#terminated()
     else if (end === 'complete') this.#complete()
@@ -277,8 +277,8 @@ class Observation {
   }
 
   /** All values before `number` have arrived, or are lost. */
-  #reached(number: number): void {
-    if (number > this.#expected) this.#lose(number - this.#expected)
+  #reached(number: number, isEstimate = false): void {
+    if (number > this.#expected) this.#lose(isEstimate ? null : number - this.#expected)
     this.#expected = number
     this.#isInDoubt = false
   }

@@ -59,6 +59,8 @@ export interface Total {
   readonly sent: number
   /** Null while more may follow. */
   readonly end: End | 'terminated' | null
+  /** Set if the number of the values that are missing before it is unknown. */
+  readonly isEstimate?: true
 }
 
 type End = 'complete' | Error
@@ -115,13 +117,39 @@ export function output<P, K extends OutputName<P>>(
   name: K,
   options?: OutputOptions,
 ): Publisher<OutputValue<P, K>>
+/** Makes an output of a replicated actor. Its values are published once their write is committed. */
+export function output<P, K extends OutputName<P>>(
+  ctx: OutputOwner<P>,
+  name: K,
+  options?: Pick<OutputOptions, 'replay'>,
+): Publisher<OutputValue<P, K>>
 export function output(
-  ctx: Context<Record<string, Output<unknown>>>,
+  ctx: Context<Record<string, Output<unknown>>> | OutputOwner<Record<string, Output<unknown>>>,
   name: string,
   options?: OutputOptions,
 ): Publisher<unknown> {
   checkOptions('output', options, { replay: is.integer(0), onObservers: is.function })
-  return new OutputPublisher(ctx, name, options?.replay ?? 0, options?.onObservers ?? null)
+  if (OWN_OUTPUT in ctx) return ctx[OWN_OUTPUT](name, options ?? {})
+  return publisherOf(ctx, name, options?.replay ?? 0, options?.onObservers ?? null)
+}
+
+export const OWN_OUTPUT: unique symbol = /* @__PURE__ */ Symbol.for('troupe.ownOutput')
+
+/** A context that makes its outputs itself, as that of a replicated actor does. */
+export interface OutputOwner<P> {
+  /** Exists for the type checker only. */
+  readonly shape?: P
+  [OWN_OUTPUT](name: string, options: OutputOptions): Publisher<unknown>
+}
+
+/** {@link output} for an actor that passes the values of another publisher on. */
+export function publisherOf<P>(
+  ctx: Context<P>,
+  name: string,
+  replay: number,
+  onObservers: ((count: number) => void) | null,
+): OutputPublisher {
+  return new OutputPublisher(ctx as unknown as Context<Record<string, Output<unknown>>>, name, replay, onObservers)
 }
 
 /** One subscription. */
@@ -144,6 +172,12 @@ class Observing {
     const isQueued = this.isNumbered ? this.#tellNumbered(value) : this.ref.tell('next', value)
     this.#sent++
     this.#told(isQueued)
+  }
+
+  /** @param count null if it is unknown */
+  lose(count: number | null): void {
+    this.#sent += count ?? 1
+    this.#told(this.ref.tell('total', { sent: this.#sent, end: null, ...(count === null && { isEstimate: true }) }))
   }
 
   #tellNumbered(value: unknown): boolean {
@@ -206,7 +240,7 @@ interface Kept {
 /** By an actor's own ref, which is the same in every incarnation, and the name of the output. */
 const keptFor = new WeakMap<AnyRef, Map<string, Kept>>()
 
-class OutputPublisher implements Publisher<unknown> {
+export class OutputPublisher implements Publisher<unknown> {
   readonly handler: Output<unknown>
   readonly #ctx: Context<Record<string, Output<unknown>>>
   readonly #name: string
@@ -257,6 +291,12 @@ class OutputPublisher implements Publisher<unknown> {
     const before = this.#observers.size
     for (const observer of this.#observers.values()) this.#tell(observer, value)
     if (this.#observers.size !== before) this.#changed()
+  }
+
+  /** Reports values that have not reached this publisher. @param count null if it is unknown */
+  lose(count: number | null): void {
+    this.#last.length = 0
+    for (const observer of this.#observers.values()) observer.lose(count)
   }
 
   error(error: unknown): void {

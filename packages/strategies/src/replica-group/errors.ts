@@ -1,10 +1,18 @@
 import { TroupeError } from '@troupe/core'
+import { markReplied } from '@troupe/core/internal'
 
 /** The nodes of a replica group disagree, and an operator must decide. The request has had no effect. */
 export class GroupConflictError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.GroupConflictError')
   override readonly name = 'GroupConflictError'
   readonly code = 'GROUP_CONFLICT'
+}
+
+/** Too many disks of a replica group are full. The write has had no effect. */
+export class GroupFullError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.GroupFullError')
+  override readonly name = 'GroupFullError'
+  readonly code = 'DISK_FULL'
 }
 
 /** An operation of `replicaGroups` cannot finish, because the group has no quorum or is too slow. */
@@ -19,4 +27,16 @@ export class InvalidStateError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.InvalidStateError')
   override readonly name = 'InvalidStateError'
   readonly code = 'INVALID_STATE'
+}
+
+/** An `Idempotency-Key`, or the `id` of an ask, has returned with another request. That request had no effect. */
+export class KeyReusedError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.KeyReusedError')
+  override readonly name = 'KeyReusedError'
+  readonly code = 'IDEMPOTENCY_KEY_REUSED'
+
+  constructor(kind: 'Idempotency-Key' | 'id' = 'Idempotency-Key') {
+    super(`this ${kind} was already used for a different request; give each new request a new one`)
+    markReplied(this)
+  }
 }

@@ -1,11 +1,12 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { builtIn, explainTimeout, withReads } from '@troupe/core/hooks/internal'
+import { builtIn, currentAsk, explainTimeout, type OutputRequest, withReads } from '@troupe/core/hooks/internal'
 import { type Handler, toError, warnLimited } from '@troupe/core/internal'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
-import { GroupConflictError } from './errors.ts'
-import type { Route } from './host.ts'
+import { GroupConflictError, GroupFullError } from './errors.ts'
 import type { Settings } from './options.ts'
+import { Subscription, type SubscriptionMessages } from './outputs/subscription.ts'
+import type { Route } from './route.ts'
 import type { ReplicaGroupStatus } from './status.ts'
 import { protocolOf } from './view.ts'
 
@@ -18,7 +19,7 @@ export interface ReplicaGroup<O, R, Q, A> {
   status: () => ReplicaGroupStatus
 }
 
-interface Front extends ClientMessages {
+interface Front extends ClientMessages, SubscriptionMessages {
   $routed: () => void
   /** Answers when the told writes have ended. */
   $flush: () => void
@@ -51,25 +52,35 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
         if (problem === null) return client.whyLate()
         return primary === null ? `${problem}; a primary needs a majority of the replicas` : problem
       }
+      const subscriptions = new Map(
+        [...facade.outputs].map(([output, replay]) => [output, new Subscription(ctx, output, replay, routeNow)]),
+      )
+      const isHeld = (): boolean => subscriptions.size > 0 && subscriptions.values().some((one) => one.holdsRequest())
+      /** A write that cannot be stored would delay the queries after it. */
+      const refusalOf = (kind: 'write' | 'read'): Error | null => {
+        if (route.conflict !== null) return new GroupConflictError(route.conflict)
+        const { fullDisks } = routeNow()
+        return kind === 'write' && fullDisks !== null ? new GroupFullError(fullDisks) : null
+      }
       const handlerOf = (message: string, kind: 'write' | 'read'): Handler => {
         return (payload) => {
           const isTold = kind === 'write' && ctx.remainingMs === null
-          if (route.conflict !== null) {
-            const error = new GroupConflictError(route.conflict)
-            return isTold ? told.add(message).reject(error) : ctx.replyError(error)
-          }
+          const refusal = refusalOf(kind)
+          if (refusal !== null) return isTold ? told.add(message).reject(refusal) : ctx.replyError(refusal)
           explainTimeout(ctx, whyLate)
-          if (route.history === null) return ctx.stash()
-          const wrapped = facade.wrap(message, payload)
+          if (route.history === null || isHeld()) return ctx.stash()
+          const wrapped = facade.wrap(message, payload, kind === 'write' ? currentAsk(ctx)?.requestId : undefined)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)
           return isTold ? client.addTold(wrapped, told.add(message)) : client.add(wrapped, kind)
         }
       }
       const status = (): ReplicaGroupStatus => routeNow().status
-      const handlers = [...facade.kinds].map(([message, kind]) => [
+      const handlers = [...facade.kinds].map(([message, kind]): [string, Handler] => [
         message,
         kind === 'status' ? status : handlerOf(message, kind),
       ])
+      for (const [output, subscription] of subscriptions)
+        handlers.push([output, (request) => subscription.handle(request as OutputRequest<unknown>)])
       return {
         ...(Object.fromEntries(handlers) as object),
         $routed: () => {
@@ -80,9 +91,14 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
             followed = { history, lister: ctx.spawn(listerOf(name, history, ctx.self)), refs: [] }
             client.startAgain()
           }
+          for (const subscription of subscriptions.values()) subscription.rerouted()
           ctx.unstash()
         },
-        $flush: () => told.flush(),
+        $release: ({ output, isOverdue }) => {
+          subscriptions.get(output)!.release(isOverdue)
+          ctx.unstash()
+        },
+        $flush: () => (isHeld() ? ctx.stash() : told.flush()),
         $replicas: ({ history, refs }) => {
           if (history !== followed?.history) return
           followed.refs = refs

@@ -1,7 +1,6 @@
-import { type ActorSystem, type Context, type Handlers, InvalidOptionError } from '@troupe/core'
+import { type ActorSystem, type Context, DiskFullError, type Handlers, InvalidOptionError } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
-import type { RecentReads } from '../consensus/raft/recent-reads.ts'
 import { ConversionError, StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'
 import { Comparison } from './comparison/comparison.ts'
@@ -11,23 +10,15 @@ import { groupStore, listView, objectionOf, objectorOf, obstacleOf } from './lis
 import { LocalReplica } from './local-replica.ts'
 import { Agent } from './operations/agent.ts'
 import type { Settings } from './options.ts'
+import { Polls } from './outputs/polls.ts'
+import { ReplayError } from './replay-guard.ts'
 import { filesOf } from './replica-storage.ts'
 import { type HostMessages, hostProtocol, Roster } from './roster.ts'
+import type { Route } from './route.ts'
 import { countReplica, siteOf } from './spread.ts'
-import { conflictOf, differingNode, type ReplicaGroupStatus, statusOf, unreadinessOf } from './status.ts'
+import { conflictOf, differingNode, fullDisksOf, statusOf, unreadinessOf } from './status.ts'
 import { isOutdated, mayLogChanges, outdatedOf, VersionControl } from './updates/version-control.ts'
 import { chooseView, idOf, mayAllVote, primaryOf, type Report } from './view.ts'
-
-/** The state of a host that requests and probes depend on. */
-export interface Route {
-  /** The history that takes requests; null while they must wait. */
-  readonly history: string | null
-  /** Why requests are refused. */
-  readonly conflict: string | null
-  /** Reads the replica on this node; null unless that runs. */
-  readonly local: RecentReads | null
-  readonly status: ReplicaGroupStatus
-}
 
 const TICK_MS = 100
 const IDLE_TICK_MS = 500
@@ -47,6 +38,7 @@ export class Host {
   readonly #comparison: Comparison
   readonly #versions: VersionControl
   readonly #agent: Agent
+  readonly #polls: Polls
   #controller: Controller | null = null
   #pending: { readonly action: BootstrapStep['action']; readonly sinceMs: number } | null = null
   #problem: { readonly text: string | null; readonly logAtMs: number } = { text: null, logAtMs: 0 }
@@ -68,6 +60,7 @@ export class Host {
     this.#replica = new LocalReplica(ctx, settings, system)
     this.#comparison = new Comparison(ctx, system, settings, this.#replica)
     this.#versions = new VersionControl(ctx, settings)
+    this.#polls = new Polls(ctx, system, settings.program, this.#replica)
     const parts = {
       system,
       settings,
@@ -91,6 +84,7 @@ export class Host {
         return this.#roster.answer(from, sent)
       },
       $digests: (sent) => this.#comparison.receive(sent),
+      $poll: (poll) => this.#polls.answer(poll),
       $hosts: (reachable) => {
         this.#roster.update(reachable)
         this.#tick()
@@ -130,10 +124,10 @@ export class Host {
     const reports = this.#reports
     countReplica(this.#system, this.#settings, reports[0]!)
     this.#roster.publish(reports[0]!)
-    this.#route(reports)
     const primary = primaryOf(replica.view, reports)
-    const comparing = this.#roster.hosts.find(({ report }) => report === primary)
-    this.#comparison.tick(comparing?.host)
+    const otherPrimary = this.#roster.hosts.find(({ report }) => report === primary)?.host
+    this.#route(reports, otherPrimary ?? (primary === undefined ? null : this.#ctx.self))
+    this.#comparison.tick(otherPrimary)
     if (primary !== undefined || this.#pending !== null) this.#aliveMs = this.#ctx.clock.now()
     this.#departure?.tick(reports, this.#aliveMs)
     const isIdle = replica.isIdle && this.#problem.text === null && this.#departure === null
@@ -166,6 +160,7 @@ export class Host {
       codeVersion: program.version,
       readsChanges: true,
       ...(obstacle !== null && { obstacle }),
+      ...(this.#replica.isFull && { isFull: true }),
     }
   }
 
@@ -218,7 +213,7 @@ export class Host {
     this.#replica.view = this.#controller!.tick(versioned, reports)
   }
 
-  #route(reports: readonly Report[]): void {
+  #route(reports: readonly Report[], primary: Route['primary']): void {
     const { view, error } = this.#replica
     const status = statusOf(reports, this.#settings)
     const outdated = outdatedOf(view, this.#settings)
@@ -232,11 +227,16 @@ export class Host {
     const objection = objector === undefined ? null : objectionOf(objector, this.#settings.name)
     const isOpen = outdated === null && objection === null && takesRequests(reports, this.#settings)
     const history = isOpen ? view!.history : null
-    const problem = outdated ?? (status.problem === null ? objection : (conflict ?? failure ?? status.problem))
+    const fullDisks = fullDisksOf(reports, this.#settings)
+    const problem =
+      outdated ?? (status.problem === null ? objection : (conflict ?? fullDisks ?? failure ?? status.problem))
     const isLost = problem === objection && objector?.obstacle === 'lost'
+    this.#replica.isOpen = isOpen && conflict === null && fullDisks === null
     this.#onRoute({
       history,
       conflict,
+      fullDisks,
+      primary,
       local: this.#replica.member?.recent ?? null,
       status: {
         ...status,
@@ -278,6 +278,9 @@ export class Host {
 }
 
 function failureOf(name: string, error: Error): string {
+  if (error instanceof ReplayError) return `replica group "${name}" holds this node's replica back: ${error.message}`
+  if (error instanceof DiskFullError)
+    return `replica group "${name}" cannot write to this node's disk, which is full; free some space, or enlarge it`
   if (error instanceof ConversionError)
     return `replica group "${name}" cannot use this node's replica: ${error.message}; a primary rebuilds it, and otherwise fix the conversion`
   if (error instanceof StateVersionError)

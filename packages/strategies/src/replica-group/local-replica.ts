@@ -1,4 +1,4 @@
-import { type ActorSystem, type Context, DiskFailedError } from '@troupe/core'
+import { type ActorSystem, type Context, DiskFailedError, type DiskFullError } from '@troupe/core'
 import { assert, internalsOf, logRetry, toError } from '@troupe/core/internal'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
@@ -8,6 +8,7 @@ import { type MemberHost, type RunningMember, raftMember } from '../consensus/ra
 import type { RaftStorage } from '../consensus/raft/storage.ts'
 import { Digests } from './comparison/digests.ts'
 import type { Settings } from './options.ts'
+import type { ReplayGuard } from './replay-guard.ts'
 import { type GroupRecord, ReplicaStorage, STAGED } from './replica-storage.ts'
 import type { HostMessages } from './roster.ts'
 import { isErased, isSameView, protocolOf, type ReplicaState, type View } from './view.ts'
@@ -62,6 +63,8 @@ const NEXT_PHASES: Readonly<Record<Phase['name'], readonly Phase['name'][]>> = {
 const SPARE: Phase = { name: 'spare', held: null, started: null }
 
 const RETRY_MS = 1_000
+/** A disk counts as full for this long after it has refused a write. */
+const FULL_MS = 2_000
 const POLL_MS = 50
 /** A stop waits this long for its snapshot. */
 const SAVE_MS = 10_000
@@ -81,17 +84,21 @@ export class LocalReplica {
   mayAllVote = true
   /** See `mayLogChanges`. */
   mayLogChanges = false
+  /** Whether its history takes writes. An alarm must not fill an empty one that refuses requests. */
+  isOpen = false
   readonly #ctx: Context<HostMessages>
   readonly #settings: Settings
   readonly #messageBytes: number
   readonly #newId: () => string
   readonly #files: ReplicaStorage
+  readonly #guard: ReplayGuard | null
   #phase: Phase = { name: 'loading', held: null, started: null }
   /** The record on the disk. */
   #saved: GroupRecord | null = null
   /** Whether a task is using the disk. No member starts meanwhile. */
   #isBusy = false
   #diskError: Error | null = null
+  #full: { readonly error: DiskFullError; readonly untilMs: number } | null = null
 
   constructor(ctx: Context<HostMessages>, settings: Settings, system: ActorSystem) {
     const { runtime, messageBytes } = internalsOf(system)
@@ -103,6 +110,7 @@ export class LocalReplica {
     this.#newId = newId
     this.#files = new ReplicaStorage(system, settings.disk, settings.name)
     ctx.onStop(() => this.#files.close())
+    this.#guard = settings.program.replays ? this.#files.replayGuard(ctx) : null
   }
 
   #enter(next: Phase): void {
@@ -123,7 +131,16 @@ export class LocalReplica {
   }
 
   get error(): Error | null {
-    return this.#diskError ?? this.#phase.held?.failure ?? null
+    return this.#diskError ?? this.#phase.held?.failure ?? this.#guard?.holdOf(this.id) ?? this.#fullError
+  }
+
+  /** Whether its log has no room. */
+  get isFull(): boolean {
+    return this.#fullError !== null
+  }
+
+  get #fullError(): DiskFullError | null {
+    return this.#full !== null && this.#ctx.clock.now() < this.#full.untilMs ? this.#full.error : null
   }
 
   get hasWrites(): boolean {
@@ -175,6 +192,7 @@ export class LocalReplica {
     const { held } = this.#phase
     if (this.#phase.name === 'loading') return void this.#onDisk(() => this.#load())
     if (view === null) return
+    this.#guard?.tick(this.member !== null)
     const isOfHistory = held === null || held.history === view.history
     const isMember = isOfHistory && view.members.some(({ id }) => id === this.id)
     if (isMember) this.#checkLog(view)
@@ -186,7 +204,7 @@ export class LocalReplica {
     } else if (view.phase === 'recovering') {
       if (this.state.phase !== 'frozen') this.#onDisk(() => this.#freeze(view))
     } else if (held === null) this.#onDisk(() => this.#create(view))
-    else if (mayRun && held.failure === null) this.#start(held)
+    else if (mayRun && held.failure === null && this.#guard?.holdOf(this.id) == null) this.#start(held)
   }
 
   /** Starts a history with a new replica. @param isContinued whether that gets the state of the frozen one */
@@ -332,6 +350,7 @@ export class LocalReplica {
       const storage = this.#files.open(id)
       // The view may be older than the first write.
       const hasWrites = record.view.hasWrites || (await mayHaveWrites(storage))
+      await this.#guard?.load(id)
       const failure = record.replica.hasDiverged ? new HistoryLostError(id, {}) : null
       this.id = id
       this.#enter(stoppedWith({ history, storage, hasWrites, failure, isUnverified: true }))
@@ -388,12 +407,21 @@ export class LocalReplica {
       messageBytes: this.#messageBytes,
       hasLocalReader: this.#settings.reads === 'any',
       prepare: program.prepare,
+      isOpen: () => this.isOpen && this.view?.history === history,
       mayActivate: () => this.mayLogChanges,
       loaded: (member) => {
         started.member = member
         held.digests = new Digests(member.machine, program, this.#ctx.clock)
+        this.#guard?.started(id, member, held.digests)
       },
-      applied: (entry, outcome, stateBytes) => held.digests!.applied(entry, outcome, stateBytes),
+      mayApply: () => this.#guard?.mayApply() ?? true,
+      applied: (entry, outcome, stateBytes) => {
+        held.digests!.applied(entry, outcome, stateBytes)
+        this.#guard?.applied(entry, held.digests!.lastResult)
+      },
+      diskFull: (error) => {
+        this.#full = { error, untilMs: this.#ctx.clock.now() + FULL_MS }
+      },
     }
     const options = { id, storage, members: id === history ? [id] : [], isNewId: true }
     const ref = this.#ctx.spawn(raftMember(protocolOf(name, history), program.machine, options, host), {

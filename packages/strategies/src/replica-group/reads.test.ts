@@ -34,7 +34,7 @@ test('a node with a replica reads without a message, also after a long pause', a
   await t.throwsAsync(site.ask('a', 'read', -1), { message: /compute/ })
 })
 
-test('a query sees exactly the writes that were told before it, and the local replica answers it (R8, R14)', async (t) => {
+test('a query sees exactly the writes that were told before it, and the local replica answers it (R8, R12)', async (t) => {
   const site = await counterSite()
   const [, backup] = await site.roles()
   const answers = Array.from({ length: 20 }, () => {
@@ -66,7 +66,7 @@ test('three replicas answer at least 2.6 times as many costly queries as the pri
 })
 
 for (const role of [0, 1])
-  test(`a ${role === 0 ? 'primary' : 'backup'} that is cut off stops answering within 2 s, and answers again later (R15)`, async (t) => {
+  test(`a ${role === 0 ? 'primary' : 'backup'} that is cut off stops answering within 2 s, and answers again later (R13)`, async (t) => {
     const site = await counterSite()
     const node = (await site.roles())[role]
     site.isolate(node)
@@ -128,7 +128,7 @@ test('a ref whose writes an asynchronous primary has lost reads again from the n
   t.true(site.world.nowMs - sinceMs < 5)
 })
 
-test('a ref sees its writes, never goes back, and misses only the last 2 s, under all faults (R14, R15)', async (t) => {
+test('a ref sees its writes, never goes back, and misses only the last 2 s, under all faults (R12, R13)', async (t) => {
   for (let seed = 1; seed <= times(4, 80); seed++) {
     const { violations, reads } = await readUnderFaults(seed)
     t.deepEqual(violations, [], `seed ${seed}`)

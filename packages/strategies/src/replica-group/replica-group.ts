@@ -1,7 +1,8 @@
 import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
 import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
+import { clusterClockOf } from '../time/cluster-clock.ts'
 import { frontOf, type ReplicaGroup } from './front.ts'
-import { Host, type Route } from './host.ts'
+import { Host } from './host.ts'
 import { offerGroup } from './operations/replica-groups.ts'
 import { GROUP_NAME, type ReplicaGroupOptions, type Settings, settingsOf } from './options.ts'
 import { actorProgram } from './programs/actor-machine.ts'
@@ -9,7 +10,9 @@ import type { Program } from './programs/program.ts'
 import { isReplicated, type Replicated, type ReplicatedStatus } from './programs/replicated.ts'
 import { type GroupMachine, machineProgram, type UserMachine, type VersionedMachine } from './programs/state-machine.ts'
 import { VERSION_CHECKS, type VersionOptions } from './programs/versions.ts'
+import { type ReplicatedRef, refWithIds } from './replicated-ref.ts'
 import { hostProtocol } from './roster.ts'
+import type { Route } from './route.ts'
 import { restartWarningOf } from './status.ts'
 
 /**
@@ -30,14 +33,14 @@ export function replicaGroup<P>(
   system: ActorSystem,
   definition: Replicated<P>,
   options?: ReplicaGroupOptions,
-): Ref<P & ReplicatedStatus>
+): ReplicatedRef<P & ReplicatedStatus>
 /** Replicates an actor under a name of its own, so that one definition can have several groups. */
 export function replicaGroup<P>(
   system: ActorSystem,
   name: string,
   definition: Replicated<P>,
   options?: ReplicaGroupOptions,
-): Ref<P & ReplicatedStatus>
+): ReplicatedRef<P & ReplicatedStatus>
 /** Replicates a state machine whose code may change under traffic. Its `migrate` and `downgrade` convert snapshots. */
 export function replicaGroup<O, R, Q = void, A = never>(
   system: ActorSystem,
@@ -77,7 +80,8 @@ export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   const settings = settingsOf(system, name, () => programOf(system, name, code, options), options)
   const warning = restartWarningOf(settings)
   if (warning !== null) system.log.warn(warning)
-  return joinOnce(system, `replica group ${name}`, () => join(system, settings))
+  const front = joinOnce(system, `replica group ${name}`, () => join(system, settings))
+  return isReplicated(code) ? refWithIds(front) : front
 }
 
 type Code = Replicated<unknown> | (() => UserMachine)
@@ -86,7 +90,7 @@ type AnyOptions = ReplicaGroupOptions & VersionOptions<unknown>
 function programOf(system: ActorSystem, name: string, code: Code, options: AnyOptions): Program {
   if (!isReplicated(code)) return machineProgram(code, name, options)
   const misplaced = Object.entries(options).find(([option, value]) => option in VERSION_CHECKS && value !== undefined)
-  if (misplaced === undefined) return actorProgram(code, name, system.clock, system.log)
+  if (misplaced === undefined) return actorProgram(code, name, clusterClockOf(system), system.log)
   throw new InvalidOptionError(
     'replicaGroup',
     misplaced[0],
@@ -113,9 +117,10 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
     problem,
     whyNotReady: problem,
   }
-  let route: Route = { history: null, conflict: null, local: null, status }
+  let route: Route = { history: null, conflict: null, fullDisks: null, primary: null, local: null, status }
   const onRoute = (next: Route): void => {
-    if (next.history !== route.history || next.conflict !== route.conflict) front.tell('$routed')
+    const isSame = next.history === route.history && next.conflict === route.conflict && next.primary === route.primary
+    if (!isSame) front.tell('$routed')
     route = next
   }
   const hosting = actor(hostProtocol(name), (ctx) => new Host(ctx, system, settings, onRoute).handlers)

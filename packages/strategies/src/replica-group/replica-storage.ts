@@ -6,6 +6,7 @@ import type { RaftStorage } from '../consensus/raft/storage.ts'
 import { diskEntries } from '../replication/disk-entries.ts'
 import type { EntryStorage } from '../replication/kept-entries.ts'
 import { groupDisk } from './group-disk.ts'
+import { ReplayGuard } from './replay-guard.ts'
 import type { View } from './view.ts'
 
 /** A spare stores the view too. Otherwise spares that restart first would start an empty group. */
@@ -91,6 +92,11 @@ export class ReplicaStorage {
 
   open(id: string): RaftStorage {
     return this.#disk === null ? memoryRaftStorage() : diskRaftStorage(this.#disk, `${this.#name}.${id}`)
+  }
+
+  /** @returns null without a disk */
+  replayGuard(ctx: ConstructorParameters<typeof ReplayGuard>[0]): ReplayGuard | null {
+    return this.#disk && new ReplayGuard(ctx, this.#disk, `${this.#name}.replay`)
   }
 
   async remove(id: string): Promise<void> {

@@ -2,13 +2,17 @@ import { type Context, type Protocol, protocol, type Ref } from '@troupe/core'
 import { logRetry, patiently } from '@troupe/core/internal'
 import type { SentDigests } from './comparison/comparison.ts'
 import type { OperatorMessages, SurveyedHost } from './operations/agent.ts'
+import type { FeedBatch } from './outputs/feeds.ts'
+import type { Poll } from './outputs/polls.ts'
 import type { Report } from './view.ts'
 
-/** The messages of a group's actor on each node. Only `$exchange`, `$digests` and the orders of operators cross nodes. */
+/** The messages of a group's actor on each node. Only `$exchange`, `$digests`, `$poll` and the orders of operators cross nodes. */
 export interface HostMessages extends OperatorMessages {
   $exchange: (sent: Numbered & { readonly from: Ref<HostMessages> }) => Numbered
   /** Sent to the primary. */
   $digests: (sent: SentDigests) => void
+  /** Sent to the primary. */
+  $poll: (poll: Poll) => FeedBatch | null
   $hosts: (reachable: readonly Ref<HostMessages>[]) => void
   $tick: () => void
   /** The local Raft member has ended. */

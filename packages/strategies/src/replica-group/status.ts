@@ -63,7 +63,7 @@ export function statusOf(reports: readonly Report[], settings: Settings): Omit<R
     replicas: replicas.sort((a, b) => (a.node < b.node ? -1 : 1)),
     ...(drained.length > 0 && { drained, usableNodes }),
     ...(givenUp.length > 0 && { givenUp: givenUp.sort() }),
-    problem: conflictOf(reports, settings) ?? delayOf(reports, settings),
+    problem: conflictOf(reports, settings) ?? fullDisksOf(reports, settings) ?? delayOf(reports, settings),
   }
 }
 
@@ -83,6 +83,18 @@ export function conflictOf(reports: readonly Report[], settings: Settings): stri
     `${title} was started twice, and has different writes on ${conflicting.map(nodesOf).join(' than on ')}; ` +
     `give up one side: stop all its nodes, delete ${filesOf(settings.name)}, and start them again`
   )
+}
+
+/** Describes full disks that leave too few replicas for a write. */
+export function fullDisksOf(reports: readonly Report[], { name }: Settings): string | null {
+  const { view } = reports[0]!
+  const voters = reports.filter(({ id }) => view?.members.some((member) => member.id === id && member.isVoter))
+  const full = voters.filter(({ isFull }) => isFull)
+  if (full.length === 0) return null
+  const quorum = (view!.members.filter(({ isVoter }) => isVoter).length >> 1) + 1
+  const isPrimaryEnough = view!.terms.acks === 0 && primaryOf(view, reports)?.isFull !== true
+  if (isPrimaryEnough || voters.length - full.length >= quorum) return null
+  return `replica group "${name}" takes no writes, because the disk of ${namesOf(full)} is full; free some space, or enlarge it`
 }
 
 /** Finds a node with the group's strategy, if this node has another. Without one, all nodes have changed the strategy together. */

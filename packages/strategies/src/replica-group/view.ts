@@ -115,6 +115,8 @@ export interface Report extends ReplicaId {
   readonly load: number
   /** The version of the user's code. */
   readonly codeVersion: number
+  /** Set while its log has no room. */
+  readonly isFull?: true
   /** Absent on 0.5.0. */
   readonly readsChanges?: true
   readonly givenUp?: GivenUp

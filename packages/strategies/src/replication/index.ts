@@ -20,6 +20,7 @@ export {
 export type { VersionedMachine } from '../replica-group/programs/state-machine.ts'
 export type { VersionOptions } from '../replica-group/programs/versions.ts'
 export { replicaGroup } from '../replica-group/replica-group.ts'
+export type { ReplicatedRef } from '../replica-group/replicated-ref.ts'
 export type { ReplicaGroupStatus } from '../replica-group/status.ts'
 export { diskEntries } from './disk-entries.ts'
 export type { Guarantee } from './guarantee.ts'

@@ -1,4 +1,4 @@
-import { isRetryable, TroupeError, toError } from '../../errors.ts'
+import { InvalidOptionError, isRetryable, TroupeError, toError } from '../../errors.ts'
 import { checkOptions, is } from '../../options.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'
 import type { AbandonReason } from './origin.ts'
@@ -19,6 +19,9 @@ export const EARLIER_QUEUE: unique symbol = Symbol.for('troupe.earlierQueue')
 
 /** Marks options of an ask that a router makes in place of another. Its value is the `Origin` of that one. @internal */
 export const IN_PLACE_OF: unique symbol = Symbol.for('troupe.inPlaceOf')
+
+/** Marks options of an ask to a replicated actor. Its value is the ask's `Origin.requestId`. @internal */
+export const REQUEST_ID: unique symbol = /* @__PURE__ */ Symbol.for('troupe.requestId')
 
 /** The advice for a timeout without a known cause. */
 export const CHECK_WHY_BUSY = 'raise timeoutMs, or check why the actor is busy'
@@ -126,6 +129,12 @@ const CHECKS = {
 /** @throws {InvalidOptionError | UnknownOptionError} */
 export function checkWaitOptions(where: 'ask' | 'offer', options: object): void {
   checkOptions(where, options, CHECKS)
+}
+
+/** Checks the `id` of an ask to an entity or a replicated actor. @returns null if it is valid or absent */
+export function wrongId(id: unknown): Error | null {
+  const isValid = id === undefined || (typeof id === 'string' && id.length > 0 && id.length <= 128)
+  return isValid ? null : new InvalidOptionError('ask', 'id', 'a string of 1 to 128 characters', id)
 }
 
 /** @returns what is wrong with the options of an ask or an offer, or null: a promise is the only way out of either */

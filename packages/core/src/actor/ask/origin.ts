@@ -20,6 +20,8 @@ export interface Origin {
   readonly inner?: Origin | null
   /** The client that has sent the message, also if actors have forwarded it since. */
   readonly caller?: Caller | null
+  /** The option `id` of a local ask to a replicated actor. */
+  readonly requestId?: string | undefined
   /** Whether it is an ask that admission control may refuse. */
   readonly isRefusable?: boolean
   /** The whole time of an ask, in ms. */

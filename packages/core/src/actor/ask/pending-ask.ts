@@ -100,6 +100,7 @@ class More {
   scope: Scope | null = null
   roundTripMs = 0
   earlierQueue: EarlierQueue | null = null
+  requestId?: string
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -163,6 +164,14 @@ export class PendingAsk implements Origin, LazyTimeout {
     const more = this.#more
     if (more === null) return null
     return more.earlierQueue ?? (more.original && askIn(more.original).earlierQueue) ?? null
+  }
+
+  get requestId(): string | undefined {
+    return this.#more?.requestId
+  }
+
+  set requestId(id: string) {
+    this.rare.requestId = id
   }
 
   cameThrough(queue: EarlierQueue): void {

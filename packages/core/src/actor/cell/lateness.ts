@@ -30,7 +30,7 @@ export function explainTimeout(ctx: { readonly self: AnyRef }, why: () => string
 }
 
 /** The ask that an actor is handling, for a cause that it learns later. Null for a plain tell. */
-export function currentAsk(ctx: { readonly self: AnyRef }): Pick<Origin, 'heldUp'> | null {
+export function currentAsk(ctx: { readonly self: AnyRef }): Pick<Origin, 'heldUp' | 'requestId'> | null {
   const origin = cellOf(ctx.self)?.currentOrigin ?? null
   return origin === null ? null : askIn(origin)
 }

@@ -1,6 +1,6 @@
 import type { EarlierQueue } from '../../runtime/admission.ts'
 import type { UnawaitedAsks } from '../ask/answer.ts'
-import { type AskOptions, EARLIER_QUEUE, wrongWaitOptions } from '../ask/ask.ts'
+import { type AskOptions, EARLIER_QUEUE, REQUEST_ID, wrongWaitOptions } from '../ask/ask.ts'
 import { callerIn } from '../ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, QUEUED, refusedOffer } from '../ask/offer.ts'
@@ -165,6 +165,7 @@ export class LocalRef<P> extends ActorRef<P> {
 /** Applies the options that only Troupe's own actors set. */
 function applyMarks(pending: PendingAsk, options: AskOptions): void {
   if (EARLIER_QUEUE in options) pending.cameThrough(options[EARLIER_QUEUE] as EarlierQueue)
+  if (REQUEST_ID in options) pending.requestId = options[REQUEST_ID] as string
   pending.actFor(callerIn(options)).inPlaceOf(options)
 }
 

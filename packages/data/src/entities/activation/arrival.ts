@@ -1,10 +1,12 @@
 /* The first step of a request in its entity. A request that has been handled gets its first outcome, and any other one is queued. */
+
 import { InvalidOptionError } from '@troupe/core'
 import { markReplied } from '@troupe/core/internal'
+import { KeyReusedError } from '@troupe/strategies/internal'
 import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { type Mode, REMEMBERED_MS } from '../format/region-protocol.ts'
-import { AUTOMATIC_PREFIX, areDifferent, KeyReusedError, RequestId } from '../format/request-ids.ts'
+import { AUTOMATIC_PREFIX, areDifferent, RequestId } from '../format/request-ids.ts'
 import { answerNow, answerWhenSaved } from './commit.ts'
 import type { Request } from './request.ts'
 

@@ -9,7 +9,7 @@ import {
   type Watcher,
 } from '@troupe/core/hooks/internal'
 import type { ActorRef } from '@troupe/core/internal'
-import { SystemStoppedError } from '@troupe/core/internal'
+import { SystemStoppedError, wrongId } from '@troupe/core/internal'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
@@ -20,7 +20,6 @@ import {
   type Source,
   type StreamName,
   type StreamRow,
-  wrongId,
   wrongOption,
 } from '../live/live.ts'
 import { LocalSubscription } from '../live/subscription.ts'

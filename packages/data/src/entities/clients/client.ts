@@ -10,7 +10,7 @@ import {
   ReplyError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkOptions, checkSystem, is, ServiceNotFoundError, SystemStoppedError } from '@troupe/core/internal'
+import { checkOptions, checkSystem, is, ServiceNotFoundError, SystemStoppedError, wrongId } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
@@ -23,7 +23,6 @@ import {
   Live,
   type Next,
   type Source,
-  wrongId,
   wrongOption,
 } from '../live/live.ts'
 import { type Refusal, Refusals } from './refusals.ts'

@@ -7,6 +7,7 @@ import {
   isReplied,
   markReplied,
   type RequestedJob,
+  wrongId,
 } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { type EntityTypes, entityTypesOf } from '../api/types.ts'
@@ -15,7 +16,6 @@ import { type ClientRequest, gateOf } from '../format/gate-protocol.ts'
 import { AUTOMATIC_PREFIX } from '../format/request-ids.ts'
 import { copyOf } from '../format/values.ts'
 import type { Feeds, Position } from '../live/feeds.ts'
-import { wrongId } from '../live/live.ts'
 
 /** The start of a client's subscription. */
 export interface View {

@@ -1,5 +1,4 @@
-import { TroupeError } from '@troupe/core'
-import { DataCodec, isRetryable, markReplied } from '@troupe/core/internal'
+import { DataCodec, isRetryable } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import { plainId } from './callers.ts'
@@ -23,18 +22,6 @@ export const MAX_ID_ANSWER_BYTES: number = 256 * 1024
 export const AUTOMATIC_PREFIX = 'troupe-auto-'
 /** The codes of replied errors that HTTP clients get with `Retry-After`, besides all retryable errors. */
 const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['RATE_LIMITED', 'TOO_MANY_STREAMS', 'UNAVAILABLE'])
-
-/** An `Idempotency-Key` has returned with another request. That request had no effect. */
-export class KeyReusedError extends TroupeError {
-  static override readonly brand: symbol = Symbol.for('troupe.KeyReusedError')
-  override readonly name = 'KeyReusedError'
-  readonly code = 'IDEMPOTENCY_KEY_REUSED'
-
-  constructor() {
-    super('this Idempotency-Key was already used for a different request; give each new request a new key')
-    markReplied(this)
-  }
-}
 
 /** Only HTTP requests have a fingerprint, and the records of 0.1.0 have none. */
 export function areDifferent(first: string | undefined, second: string | undefined): boolean {

@@ -4,6 +4,7 @@
  * - It keeps an alarm that is never due, and deletes it in `forget`. So the extension is stored as such an alarm.
  * Beside such nodes, versions up to 0.1.0 have written the inbox and the garbage to a side row, which is still read.
  */
+import { slotOf } from '@troupe/strategies/internal'
 import {
   type Alarm,
   bytesOfAlarm,
@@ -13,7 +14,6 @@ import {
   type PackedRepetition,
   packAlarm,
   packRepetition,
-  slotOf,
   unpackAlarm,
 } from './alarm.ts'
 import type { EntityCodec } from './codec.ts'

@@ -1,12 +1,4 @@
-import {
-  type AskOptions,
-  InvalidOptionError,
-  type MessageName,
-  type Payload,
-  type Ref,
-  type Reply,
-  UnknownOptionError,
-} from '@troupe/core'
+import { type AskOptions, type MessageName, type Payload, type Ref, type Reply, UnknownOptionError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 
 /** Options of an ask to an entity. */
@@ -16,12 +8,6 @@ export interface EntityAskOptions extends AskOptions {
    * the first answer or error, and has no effect. 1 to 128 characters.
    */
   readonly id?: string
-}
-
-/** @returns null if the id is valid or absent */
-export function wrongId(id: unknown): Error | null {
-  const isValid = id === undefined || (typeof id === 'string' && id.length > 0 && id.length <= 128)
-  return isValid ? null : new InvalidOptionError('ask', 'id', 'a string of 1 to 128 characters', id)
 }
 
 const ASK_OPTIONS: readonly string[] = ['timeoutMs', 'signal', 'id']

@@ -12,7 +12,7 @@ import type { Peers } from './peers.ts'
 import { OPENING, Proposals } from './proposals.ts'
 import type { MemberHost } from './raft.ts'
 import { ACTIVATION, type Runner } from './runner.ts'
-import { type Command, ONCE, OPEN, type Outcome, type SessionMachine } from './sessions.ts'
+import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
 import type { VersionChange } from './state-version.ts'
 import type { Part } from './uploads.ts'
 import { isChange, isPartWrite, isSessionRead, isSessionWrite, isVersionChange } from './well-formed.ts'
@@ -36,6 +36,13 @@ interface Running {
 
 /** The leader drops an upload that has made no progress for this long, in ms. A client that still runs starts it again. */
 const IDLE_UPLOAD_MS = 15_000
+
+/** A runner's own work waits while this many entries are not applied. */
+const MAX_DUE_ENTRIES = 256
+/** The wall clock may be set meanwhile, so a runner's time is checked this often. */
+const DUE_CHECK_MS = 1_000
+/** Room in an entry for the command around an effect. */
+const COMMAND_BYTES = 16
 
 /** How long a configuration change waits for new members to become reachable, in ms. */
 const NEW_MEMBER_WAIT_MS = 1_000
@@ -68,6 +75,8 @@ export class Commands {
   readonly #awaited = new Set<Awaited>()
   /** Whether a `$sweep` is scheduled. */
   #willSweep = false
+  /** When a turn follows for the runner's own work. */
+  #dueAtMs = 0
   /** For a machine with a runner, in the term in which this member leads. */
   #running: Running = { term: 0, after: 0, answered: new Map() }
 
@@ -213,6 +222,33 @@ export class Commands {
       runner.proposed(effect)
       running.answered.set(session, Math.max(givenUp, answered))
     })
+  }
+
+  /** Proposes the work of a runner that is due, or schedules a turn for it. Call it after each turn. */
+  runDue(nowMs: number): void {
+    const { runner } = this.#machine
+    if (runner === undefined || this.#core.role !== 'leader') return
+    const { idleMs } = runner
+    if (idleMs === Number.POSITIVE_INFINITY) return
+    if (idleMs <= 0) this.#proposeDue(runner)
+    // A proposal leads to further turns. Work that has to wait is tried again after a heartbeat.
+    const waitMs = idleMs > 0 ? Math.min(idleMs, DUE_CHECK_MS) : this.#heartbeatMs
+    if (this.#dueAtMs > nowMs && this.#dueAtMs <= nowMs + waitMs + 1) return
+    this.#dueAtMs = nowMs + waitMs
+    this.#ctx.timer('due').after(waitMs, '$turn')
+  }
+
+  #proposeDue(runner: Runner): void {
+    const { term, log } = this.#core
+    if (this.#host?.isOpen() !== true || !this.#acknowledgements.isPossible) return
+    if (!this.#isRunnerReady(runner) || !runner.isActive) return
+    while (log.lastIndex - log.applied < MAX_DUE_ENTRIES) {
+      const effect = runner.runDue(term, log.lastIndex + 1, this.#maxOperationBytes - COMMAND_BYTES)
+      if (effect === undefined) return
+      if ('dropped' in this.#core.propose(this.#codec.encode([PLAIN, effect] satisfies Command).slice())) return
+      runner.proposed(effect)
+      this.#member.wake()
+    }
   }
 
   readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {

@@ -137,7 +137,11 @@ export class Member {
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers, sendsLatest: parts.host !== null }, this.#codec, wake)
-    parts.storage.attach?.({ sleep: (ms) => ctx.sleep(ms), warn: (message) => ctx.log.warn(message) })
+    parts.storage.attach?.({
+      sleep: (ms) => ctx.sleep(ms),
+      warn: (message) => ctx.log.warn(message),
+      diskFull: parts.host?.diskFull,
+    })
     const { archive } = parts.storage
     core.log.hasArchive = (archive?.bytes ?? 0) > 0
     const takeSnapshot = (): void => this.#snapshots.takeSoon()
@@ -332,6 +336,7 @@ export class Member {
     this.queries.answerApplied()
     this.#recent?.check()
     this.commands.release()
+    this.commands.runDue(nowMs)
     if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)

@@ -1,4 +1,13 @@
-import { type Actor, actor, InvalidOptionError, oneForOne, type Protocol, type Ref, TroupeError } from '@troupe/core'
+import {
+  type Actor,
+  actor,
+  DiskFullError,
+  InvalidOptionError,
+  oneForOne,
+  type Protocol,
+  type Ref,
+  TroupeError,
+} from '@troupe/core'
 import { urgent } from '@troupe/core/hooks/internal'
 import { DataCodec, defined, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
 import { needingStorage } from '../../durability.ts'
@@ -181,7 +190,7 @@ export function raft(
 }
 
 /** A part of this package that runs a member on its own node. */
-export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy'>> {
+export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy' | 'mayApply'>> {
   readonly rule: AcknowledgementRule
   /** The size of the largest message. An effect has not passed one, unlike the operation of a client. */
   readonly messageBytes: number
@@ -191,8 +200,12 @@ export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone
   prepare(operation: unknown): unknown
   /** Whether all members can apply effects, so that the machine's runner may be activated. */
   mayActivate(): boolean
+  /** Whether the group takes writes, so that the runner may make its own. */
+  isOpen(): boolean
   /** Called after each entry. @param outcome null unless the machine has applied it @param stateBytes the size of the last snapshot */
   applied(entry: EntryId, outcome: Outcome | null, stateBytes: number): void
+  /** Called at least once a second while the log has no room. A running member then still answers reads. */
+  readonly diskFull: (error: DiskFullError) => void
   /** Called at each start of the member. */
   loaded(member: RunningMember): void
 }
@@ -200,6 +213,8 @@ export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone
 /** The state of a member, which its host may read but not change. It is valid until `signal` is aborted. */
 export interface RunningMember extends Pick<MemberParts, 'core' | 'machine' | 'recent'> {
   readonly signal: AbortSignal
+  /** Lets it ask `mayApply` again. */
+  readonly wake: () => void
 }
 
 /** {@link raft}, with a host. */
@@ -239,6 +254,7 @@ export function raftMember(
     commitsAlone: host.rule.commitsAlone,
     mayLeadAlone: host.mayLeadAlone,
     mayBeOldCopy: host.mayBeOldCopy,
+    mayApply: host.mayApply,
   }
   const clients = new Map<string, Ref<LeaderListener>>()
   const tornWait = new TornWait()
@@ -257,15 +273,16 @@ export function raftMember(
           ctx.clock.now(),
         )
         const recent = host && new RecentReads(ctx, core, machine, host.hasLocalReader)
-        host?.loaded({ core, machine, recent, signal: ctx.signal })
+        host?.loaded({ core, machine, recent, signal: ctx.signal, wake: () => ctx.self.tell('$turn') })
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
         return { ...settings, arbiter, host, recent, reporter, core, storage, machine, stateBytes, clients }
       }
-      ctx.pipe(
-        load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0)),
-        '$loaded',
-      )
+      const loading = load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0))
+      loading.catch((error) => {
+        if (error instanceof DiskFullError) host?.diskFull(error)
+      })
+      ctx.pipe(loading, '$loaded')
       ctx.register(token)
       ctx.subscribe(token, '$members')
       return memberHandlers(ctx, settings.id, storage, partsOf)

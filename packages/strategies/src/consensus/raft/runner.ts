@@ -20,6 +20,10 @@ export interface Runner {
   activate(activation: unknown): void
   /** Runs an operation after the proposed effects, and leaves the state as it was. @returns the effect for the entry at `index` */
   run(operation: unknown, term: number, index: number): unknown
+  /** The time until the machine has work of its own; Infinity without any. */
+  readonly idleMs: number
+  /** Like `run`, for that work. @returns undefined if none is due after the proposed effects */
+  runDue(term: number, index: number, maxBytes: number): unknown
   /** The same for the conversion of a state to another version. @returns undefined if there is none */
   runConversion(change: VersionChange, term: number): unknown
   /** The latest effect has entered the log. */

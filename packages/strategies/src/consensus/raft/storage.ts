@@ -1,3 +1,4 @@
+import type { DiskFullError } from '@troupe/core'
 import type { SnapshotId } from './core/message.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Stored } from './core/ready.ts'
@@ -50,6 +51,8 @@ export type Sleep = (ms: number) => Promise<unknown>
 export interface StorageHost {
   readonly sleep: Sleep
   readonly warn: (message: string) => void
+  /** With it, an append to a full disk waits for room instead of failing. Called at each attempt. */
+  readonly diskFull?: ((error: DiskFullError) => void) | undefined
 }
 
 /** Descriptions of the corruption that a scrub has found; null for none. */

@@ -41,7 +41,7 @@ for (const [message, line] of [
   ['order', /different results for the operation \["order"/],
   ['note', /a different snapshot after the operation \["note"/],
 ])
-  test(`the primary names each differing backup once, and the operation "${message}" (R13)`, async (t) => {
+  test(`the primary names each differing backup once, and the operation "${message}" (R11)`, async (t) => {
     const site = await shopSite()
     for (const sent of ['count', message, 'count', message]) {
       await site.ask('a', 'write', [sent])
@@ -52,7 +52,7 @@ for (const [message, line] of [
     for (const text of differences(site)) t.regex(text, line)
   })
 
-test('a snapshot that cannot be read does not stop the group (R13)', async (t) => {
+test('a snapshot that cannot be read does not stop the group (R11)', async (t) => {
   const machine = () => {
     const items = []
     const snapshot = () => ({
@@ -67,7 +67,7 @@ test('a snapshot that cannot be read does not stop the group (R13)', async (t) =
   t.is(await site.ask('a', 'write', 'no number'), 1)
 })
 
-test('one differing result among thousands is reported, also with a large state (R13)', async (t) => {
+test('one differing result among thousands is reported, also with a large state (R11)', async (t) => {
   const site = await shopSite()
   await site.ask('a', 'write', ['fill', 2_000_000])
   await burst(site, 4_000, () => site.refs.a.tell('write', ['order']))
@@ -76,7 +76,7 @@ test('one differing result among thousands is reported, also with a large state 
   t.regex(differences(site).join(), /different results for the operation \["order"/)
 })
 
-test('a state that begins to differ under load is reported (R13)', async (t) => {
+test('a state that begins to differ under load is reported (R11)', async (t) => {
   const site = await shopSite()
   await site.ask('a', 'write', ['fill', 100_000])
   await burst(site, 3_000, () => site.refs.a.tell('write', ['note']))
@@ -85,7 +85,7 @@ test('a state that begins to differ under load is reported (R13)', async (t) => 
   t.regex(differences(site).join(), /a different snapshot/)
 })
 
-test('a primary on which apply alone throws is named with that operation, although it is stopped (R13)', async (t) => {
+test('a primary on which apply alone throws is named with that operation, although it is stopped (R11)', async (t) => {
   const site = await shopSite()
   const [primary] = await site.roles()
   await t.throwsAsync(site.ask('a', 'write', ['check', [primary]]))

@@ -57,6 +57,21 @@ export class Digests {
     return this.#first + this.#results.length - 1
   }
 
+  /** The hash of the result of the last entry; 0 if that is no write. */
+  get lastResult(): number {
+    return this.#results.at(-1)!
+  }
+
+  get lastState(): StateDigest | null {
+    return this.#states.at(-1) ?? null
+  }
+
+  /** Whether the present state has other hashes. */
+  differsFrom({ parts }: StateDigest): boolean {
+    const own = this.#hashParts(new ValueHash(Number.POSITIVE_INFINITY)) ?? []
+    return own.some(([part, hash]) => parts.get(part) !== hash)
+  }
+
   /** @param outcome null for an entry that is no write @param stateBytes the size of the last snapshot */
   applied({ index, term }: EntryId, outcome: Outcome | null, stateBytes: number): void {
     if (index !== this.last + 1) this.#startAt(index)

@@ -3,13 +3,16 @@ import { isReplied, NewerFormatError, roleOf } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import { RUNNER, type Runner } from '../../consensus/raft/runner.ts'
 import { VERSIONS, type VersionChange } from '../../consensus/raft/state-version.ts'
+import { Feeds, type Publication } from '../outputs/feeds.ts'
 import { valueOfChunks } from '../state/graph.ts'
 import { type Activation, activationOf, rootOf } from './activation.ts'
 import { Behaviour, type Fields, type Message } from './behaviour.ts'
 import { type Call, CallLog } from './call-log.ts'
-import { ChangeLog, type Effect, type Root } from './change-log.ts'
+import { ChangeLog, type Effect, type FailedAlarm, type Occasion, type Root } from './change-log.ts'
+import { GroupTime } from './group-time.ts'
 import { type ActorSnapshot, type CallSnapshot, copyOf, isActorSnapshot, type Program } from './program.ts'
 import type { Replicated } from './replicated.ts'
+import { WITH_ID } from './request-ids.ts'
 import { Versions } from './versions.ts'
 
 /** A state with more fields is a dictionary, and is compared as a whole. */
@@ -18,12 +21,14 @@ const FORMAT = 2
 
 /** @param group the name of the group @throws {InvalidOptionError | InvalidStateError} and what the setup throws */
 export function actorProgram(definition: Replicated<unknown>, group: string, clock: Clock, log: Logger): Program {
-  const probe = new Behaviour(definition)
+  const probe = new Behaviour(definition, () => clock.wall())
   probe.version = () => probe.options.version ?? 1
   // Refuses the mistakes of a setup before the group starts.
   new ChangeLog(probe, { state: {}, declared: new Set() }, 0)
   const kinds = new Map<string, 'write' | 'read' | 'status'>([['$status', 'status']])
-  for (const [name, handler] of probe.handlers) kinds.set(name, roleOf(handler) === 'query' ? 'read' : 'write')
+  // Only alarms call the handlers whose names begin with `$`.
+  for (const [name, handler] of probe.handlers)
+    if (!name.startsWith('$')) kinds.set(name, roleOf(handler) === 'query' ? 'read' : 'write')
   if (!probe.hasState && [...kinds.values()].includes('write'))
     throw new InvalidOptionError(
       probe.title,
@@ -32,9 +37,10 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
       definition.replicate,
     )
   return {
-    facade: { id: definition.id, kinds, wrap: (name, payload): Message => [name, payload] },
+    facade: { id: definition.id, kinds, outputs: probe.outputs, wrap },
     version: probe.options.version ?? 1,
     canDowngrade: probe.options.downgrade !== undefined,
+    replays: false,
     machine: () => new ActorMachine(definition, group, clock, log, probe.version()),
     prepare(operation): Call {
       const [name, payload] = operation as Message
@@ -43,22 +49,30 @@ export function actorProgram(definition: Replicated<unknown>, group: string, clo
     },
     describe: (operation) => `the message "${(operation as Call)[0]}"`,
     partsOf: (machine) => (machine as ActorMachine).parts,
+    feedsOf: (machine) => (machine as ActorMachine).feeds,
   }
+}
+
+function wrap(name: string, payload: unknown, id?: string): Message {
+  return id === undefined ? [name, payload] : [WITH_ID, [id, [name, payload]]]
 }
 
 /** A replicated actor as a state machine. Its log holds calls until an entry says that all replicas can read changes. */
 class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unknown>, Runner {
+  readonly feeds = new Feeds()
   readonly #versions: Versions
   readonly #behaviour: Behaviour
   readonly #group: string
   readonly #clock: Clock
   readonly #log: Logger
+  #time: GroupTime
   #format: CallLog | ChangeLog
   /** The snapshot of a group that has had no write. Its queries use a `ChangeLog`, but its first write may still be a call. */
   #unused: CallSnapshot | null = null
 
   constructor(definition: Replicated<unknown>, group: string, clock: Clock, log: Logger, version: number) {
-    const behaviour = new Behaviour(definition)
+    this.#time = new GroupTime(clock)
+    const behaviour = new Behaviour(definition, () => this.#time.now())
     this.#behaviour = behaviour
     this.#group = group
     this.#clock = clock
@@ -93,7 +107,26 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
 
   apply(entry: Call | Effect): unknown {
     const format = this.#inUse()
-    return format instanceof ChangeLog ? format.apply(entry as Effect) : format.apply(entry as Call)
+    return format instanceof ChangeLog
+      ? this.#applyEffect(format, entry as Effect)
+      : this.#applyCall(format, entry as Call)
+  }
+
+  #applyEffect(format: ChangeLog, effect: Effect): unknown {
+    const [term, wallMs, , , , published] = effect
+    this.#time.reached(wallMs)
+    if (published !== undefined) this.feeds.add(published, term)
+    return format.apply(effect)
+  }
+
+  #applyCall(format: CallLog, call: Call): unknown {
+    const published: Publication[] = []
+    try {
+      return format.apply(call, published)
+    } finally {
+      this.#time.reached(format.wallMs)
+      this.feeds.add(published, null)
+    }
   }
 
   #inUse(): CallLog | ChangeLog {
@@ -105,7 +138,7 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
   query(message: Message): unknown {
     const format = this.#format
     const clock = this.#clock
-    return format.query(message, Math.max(format.wallMs, Math.floor(clock.wall())), () => hash32(`${clock.now()}`))
+    return format.query(message, Math.max(format.wallMs, this.#time.now()), () => hash32(`${clock.now()}`))
   }
 
   /** A write that throws has the checksum 0, so this finds a replica that alone cannot apply one. */
@@ -114,7 +147,8 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
   }
 
   snapshot(): ActorSnapshot {
-    return this.#unused ?? this.#format.snapshot()
+    const snapshot = this.#unused ?? this.#format.snapshot()
+    return 'format' in snapshot ? { ...snapshot, feeds: this.feeds.saved } : snapshot
   }
 
   restore(snapshot: unknown): void {
@@ -127,7 +161,10 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
       )
     const behaviour = this.#behaviour
     this.#unused = null
+    this.#time = new GroupTime(this.#clock)
+    if (snapshot.wallMs > 0) this.#time.reached(snapshot.wallMs)
     if ('format' in snapshot) {
+      this.feeds.restore(snapshot.feeds)
       if (snapshot.format > FORMAT) throw new NewerFormatError(behaviour.title, snapshot.format, FORMAT)
       this.#format = new ChangeLog(behaviour, valueOfChunks(snapshot.chunks) as Root, snapshot.wallMs)
     } else if (snapshot.initial !== undefined) {
@@ -154,23 +191,51 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
     if (this.isActive) return
     const own = this.snapshot() as CallSnapshot
     this.#unused = null
+    this.feeds.restore()
     this.#format = new ChangeLog(this.#behaviour, rootOf(activation, own), own.wallMs)
   }
 
   run(message: Message, term: number, index: number): Effect {
-    const nowMs = Math.floor(this.#clock.wall())
-    const seedOf = (): number => hash32(`${this.#group} ${nowMs} ${index}`)
-    return (this.#format as ChangeLog).run(message, term, nowMs, seedOf, (error) => {
+    return (this.#format as ChangeLog).run(message, this.#occasionOf(term, index), (name, error) => {
       if (!isReplied(error))
-        this.#log.error(`replica group "${this.#group}" has failed at "${message[0]}", which has no effect`, error)
+        this.#log.error(`replica group "${this.#group}" has failed at "${name}", which has no effect`, error)
     })
+  }
+
+  get idleMs(): number {
+    const format = this.#format
+    const isDeclaring = this.#behaviour.declarations.size > 0
+    if (format instanceof CallLog) return isDeclaring ? 0 : Number.POSITIVE_INFINITY
+    const { dueMs } = format
+    return dueMs === Number.POSITIVE_INFINITY ? dueMs : dueMs - this.#time.now()
+  }
+
+  runDue(term: number, index: number, maxBytes: number): Effect | undefined {
+    const occasion = this.#occasionOf(term, index)
+    return (this.#format as ChangeLog).runAlarm(occasion, maxBytes, (failed) => this.#logAlarm(failed))
+  }
+
+  #occasionOf(term: number, index: number): Occasion {
+    const nowMs = this.#time.now()
+    this.#time.warnIfAhead(nowMs, this.#group, this.#log)
+    return { term, nowMs, seedOf: () => hash32(`${this.#group} ${nowMs} ${index}`) }
+  }
+
+  /** An alarm may fail each second until its code is fixed, so only attempts 1, 2, 4 and so on are logged. */
+  #logAlarm({ name, error, failures, isRetried }: FailedAlarm): void {
+    if (isRetried && !Number.isInteger(Math.log2(failures))) return
+    const outlook = isRetried ? 'retrying' : 'giving up'
+    this.#log.error(
+      `the alarm "${name}" of replica group "${this.#group}" has failed (attempt ${failures}); ${outlook}`,
+      error,
+    )
   }
 
   runConversion(change: VersionChange, term: number): Effect | undefined {
     const convert = this.#versions.conversionOf(change)
     if (convert === undefined) return undefined
     const checked = (state: Fields): Fields => this.#behaviour.fieldsOf(convert(state), 'the converted state')
-    return (this.#format as ChangeLog).runConversion(term, Math.floor(this.#clock.wall()), checked)
+    return (this.#format as ChangeLog).runConversion(term, this.#time.now(), checked)
   }
 
   proposed(effect: Effect): void {

@@ -1,9 +1,15 @@
 import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
+import { type OutputOptions, OWN_OUTPUT, type Publisher } from '@troupe/core/hooks/internal'
 import { asDeclined, checkOptions, Forwarded, type Handler, handlerOf, roleOf } from '@troupe/core/internal'
+import { failureOf } from '../../consensus/raft/failure.ts'
+import { type AlarmTime, type AnyAlarmOptions, slotOf } from '../../time/alarms.ts'
 import { InvalidStateError } from '../errors.ts'
+import type { Publication } from '../outputs/feeds.ts'
 import { DICTIONARY, kindOf, OBJECT, tokensOf, valueOfTokens } from '../state/graph.ts'
-import { copyOf } from './program.ts'
-import type { Replicated, ReplicatedContext } from './replicated.ts'
+import { type Alarm, type Alarms, alarmOf, type Declaration, declarationOf, pendingOf } from './alarms.ts'
+import { codec, copyOf } from './program.ts'
+import type { AnyContext, Replicated } from './replicated.ts'
+import { WITH_ID } from './request-ids.ts'
 import { VERSION_CHECKS, type VersionOptions } from './versions.ts'
 
 export type Message = readonly [name: string, payload: unknown]
@@ -11,6 +17,21 @@ export type Fields = Record<string, unknown>
 
 /** The answer of a handler that has returned. */
 export type Answer = { readonly result: unknown } | { readonly refusal: Error }
+
+/** The surroundings of one call of a handler. */
+export interface Turn {
+  readonly wallMs: number
+  /** Called at the first random number. */
+  readonly seedOf: () => number
+  /** Null while the log holds calls. */
+  readonly alarms: Alarms | null
+  /** Gets the published values; null in a query. */
+  readonly published: Publication[] | null
+}
+
+/** The defaults of new fields must be the same on all replicas, whenever each one loads. */
+const IN_SETUP: Turn = { wallMs: 0, seedOf: () => 0, alarms: null, published: null }
+const RESERVED: readonly string[] = ['$status', WITH_ID]
 
 const SYNCHRONOUS = 'synchronous; do I/O in the actor that asks the group, and send the result in the payload'
 
@@ -22,18 +43,25 @@ export class Behaviour {
   hasState = false
   /** Returns the group's version. */
   version: () => number = () => 1
+  /** The alarms that the setup sets, by slot. */
+  declarations: Map<string, Declaration> = new Map()
+  /** The option `replay` of each output. */
+  outputs: Map<string, number> = new Map()
   readonly #definition: Replicated<unknown>
+  readonly #now: () => number
   /** The object that the setup has returned, for handlers that use `this`. */
   #self: object = {}
   #handlers: ReadonlyMap<string, Handler> = new Map()
   // These belong to the running handler.
-  #wallMs = 0
-  #seedOf: () => number = () => 0
+  #phase: 'setup' | 'handler' | 'idle' = 'idle'
+  #turn: Turn = IN_SETUP
   #random: Random | null = null
   #refusal: Error | null = null
 
-  constructor(definition: Replicated<unknown>) {
+  /** @param now the time from which the alarms of the setup count */
+  constructor(definition: Replicated<unknown>, now: () => number) {
     this.#definition = definition
+    this.#now = now
     this.title = `replicated "${definition.id}"`
   }
 
@@ -52,16 +80,19 @@ export class Behaviour {
       this.options = options as VersionOptions<unknown>
       return stateOf(this.fieldsOf(initial, 'initial')) as S
     }
-    // The defaults of new fields must be the same on all replicas, whenever each one loads.
-    this.#begin(0, () => 0)
+    this.declarations = new Map()
+    this.outputs = new Map()
+    this.#begin('setup', IN_SETUP)
     this.#self = this.#definition.replicate(this.#contextWith(state))
+    this.#phase = 'idle'
     mayDeclare = false
-    this.#handlers = handlersOf(this.#self, this.title)
+    this.#handlers = handlersOf(this.#self, this.title, this.outputs)
+    for (const { alarm } of this.declarations.values()) this.#checkHandlers(alarm)
   }
 
-  /** Runs a handler, and copies its result. @param seedOf called at its first random number */
-  call([name, payload]: Message, wallMs: number, seedOf: () => number): Answer {
-    this.#begin(wallMs, seedOf)
+  /** Runs a handler, and copies its result. */
+  call([name, payload]: Message, turn: Turn): Answer {
+    this.#begin('handler', turn)
     const result = this.#callHandler(name, payload)
     if (result instanceof Promise) {
       // The error below reports the mistake. An unhandled rejection would end the process.
@@ -97,9 +128,9 @@ export class Behaviour {
     throw new InvalidOptionError(`ctx.state of ${this.title}`, option, expected, state)
   }
 
-  #begin(wallMs: number, seedOf: () => number): void {
-    this.#wallMs = wallMs
-    this.#seedOf = seedOf
+  #begin(phase: 'setup' | 'handler', turn: Turn): void {
+    this.#phase = phase
+    this.#turn = turn
     this.#random = null
     this.#refusal = null
   }
@@ -112,13 +143,67 @@ export class Behaviour {
       throw new InvalidStateError(`${this.title}: structuredClone cannot copy the state; use ctx.copy(value)`, {
         cause,
       })
+    } finally {
+      this.#phase = 'idle'
     }
   }
 
-  #contextWith(state: ReplicatedContext['state']): ReplicatedContext {
-    const time = (): number => this.#wallMs
+  #setAlarm(name: string, time: (AlarmTime & AnyAlarmOptions) | null, payload: unknown): void {
+    if (time === null) return void this.#alarms('ctx.alarm').cancel(name)
+    const isSetup = this.#phase === 'setup'
+    const alarm = alarmOf(name, time, payload, isSetup ? this.#now() : this.#turn.wallMs)
+    if (isSetup) return void this.declarations.set(slotOf(alarm), declarationOf(alarm, time))
+    this.#checkHandlers(alarm)
+    this.#alarms('ctx.alarm').set(alarm)
+  }
+
+  #checkHandlers({ name, retry }: Alarm): void {
+    if (retry?.timeoutMs !== undefined)
+      throw new InvalidOptionError(
+        'ctx.alarm',
+        'timeoutMs',
+        'omitted, because handlers are synchronous',
+        retry.timeoutMs,
+      )
+    for (const message of [name, retry?.onGiveUp ?? name]) {
+      const handler = this.#handlers.get(message)
+      if (handler === undefined || roleOf(handler) === 'query')
+        throw new InvalidOptionError('ctx.alarm', 'name', `a handler of ${this.title} that is no query`, message)
+    }
+  }
+
+  #alarms(call: string): Alarms {
+    if (this.#phase !== 'handler') throw new InvalidStateError(`${this.title}: call ${call} in a handler`)
+    if (this.#turn.alarms !== null) return this.#turn.alarms
+    throw new InvalidStateError(`${this.title}: ${call} needs all replicas, so update and start their nodes first`)
+  }
+
+  #output(name: string, { replay = 0, onObservers }: OutputOptions): Publisher<unknown> {
+    const title = `output "${name}" of ${this.title}`
+    if (this.#phase !== 'setup') throw new InvalidStateError(`${title} must be made in the setup`)
+    const uncounted = 'unused, because no replica knows the observers of other nodes'
+    if (onObservers !== undefined) throw new InvalidOptionError(title, 'onObservers', uncounted, onObservers)
+    this.outputs.set(name, replay)
+    const publish = (value: Publication[1]): void => {
+      const published = this.#phase === 'handler' ? this.#turn.published : null
+      if (published === null) throw new InvalidStateError(`${title} can publish only in a handler that is no query`)
+      published.push([name, value])
+    }
+    return {
+      handler: () => {},
+      get observers(): number {
+        throw new InvalidOptionError(title, 'observers', uncounted, undefined)
+      },
+      next: (value) => publish(codec.encode(value).slice()),
+      error: (error) => publish(failureOf(error)),
+      complete: () => publish('complete'),
+    }
+  }
+
+  #contextWith(state: AnyContext['state']): AnyContext {
+    const time = (): number => this.#turn.wallMs
     const random = (): Random => {
-      this.#random ??= new SeededRandom(this.#seedOf())
+      this.#random ??= new SeededRandom(this.#turn.seedOf())
       return this.#random
     }
     const version = (): number => this.version()
@@ -134,6 +219,11 @@ export class Behaviour {
         stream: (name) => random().stream(name),
       },
       copy: <T>(value: T): T => valueOfTokens(tokensOf(value)) as T,
+      alarm: (name: string, when: (AlarmTime & AnyAlarmOptions) | null, payload?: unknown) =>
+        this.#setAlarm(name, when, payload),
+      cancel: (name, id = null) => this.#alarms('ctx.cancel').cancel(slotOf({ name, id })),
+      alarms: () => this.#alarms('ctx.alarms').list().map(pendingOf),
+      [OWN_OUTPUT]: (name, options) => this.#output(name, options),
       replyError: (error) => {
         this.#refusal ??= asDeclined(error)
         return Forwarded.instance
@@ -148,16 +238,16 @@ export function resultOf(answer: Answer): unknown {
   return answer.result
 }
 
-/** Lists the messages of an object, with those of its class. @throws {InvalidOptionError} */
-function handlersOf(self: object, title: string): ReadonlyMap<string, Handler> {
+/** Lists the messages of an object, with those of its class, but without its outputs. @throws {InvalidOptionError} */
+function handlersOf(self: object, title: string, outputs: ReadonlyMap<string, unknown>): ReadonlyMap<string, Handler> {
   if (typeof self !== 'object' || self === null || self instanceof Promise)
     throw new InvalidOptionError(title, 'setup', 'a synchronous function that returns the handlers', self)
   const handlers = new Map<string, Handler>()
   for (let owner: object | null = self; owner !== null; owner = Object.getPrototypeOf(owner))
     for (const name of Object.getOwnPropertyNames(owner)) {
       const handler = handlerOf(self, name)
-      if (handler === undefined) continue
-      if (name.startsWith('$')) throw new InvalidOptionError(title, name, 'named without a leading "$"', name)
+      if (handler === undefined || outputs.has(name)) continue
+      if (RESERVED.includes(name)) throw new InvalidOptionError(title, name, 'renamed, because the group uses it', name)
       if (handler.constructor.name === 'AsyncFunction' || roleOf(handler) === 'job')
         throw new InvalidOptionError(title, name, SYNCHRONOUS, handler)
       handlers.set(name, handler)

@@ -1,5 +1,6 @@
 // Format 1 of a replicated actor, which 0.5.0 has: the log holds calls, and each replica runs them. It must give the results of 0.5.0.
 import { hash32 } from '@troupe/core'
+import type { Publication } from '../outputs/feeds.ts'
 import { chunksOf } from '../state/graph.ts'
 import { type Behaviour, type Fields, type Message, resultOf } from './behaviour.ts'
 import { type CallSnapshot, copyOf } from './program.ts'
@@ -37,15 +38,16 @@ export class CallLog {
     })
   }
 
-  apply([name, payload, wallMs]: Call): unknown {
+  apply([name, payload, wallMs]: Call, published: Publication[]): unknown {
     this.#seed = this.wallMs === 0 ? hash32(`${this.#group} ${wallMs}`) : (this.#seed + 1) >>> 0
     this.wallMs = Math.max(this.wallMs, wallMs, 1)
-    return resultOf(this.#behaviour.call([name, payload], this.wallMs, () => this.#seed))
+    const turn = { wallMs: this.wallMs, seedOf: () => this.#seed, alarms: null, published }
+    return resultOf(this.#behaviour.call([name, payload], turn))
   }
 
   query(message: Message, wallMs: number, seedOf: () => number): unknown {
     this.#behaviour.checkQuery(message[0])
-    return resultOf(this.#behaviour.call(message, wallMs, seedOf))
+    return resultOf(this.#behaviour.call(message, { wallMs, seedOf, alarms: null, published: null }))
   }
 
   /** Raft encodes it before the next write, so it needs no copy. */

@@ -6,18 +6,23 @@
  */
 import { toError } from '@troupe/core/internal'
 import { errorOf, type Failure, failureOf } from '../../consensus/raft/failure.ts'
+import type { Publication } from '../outputs/feeds.ts'
 import { applyChanges, type Changes } from '../state/changes.ts'
 import { Containers, Layer } from '../state/containers.ts'
 import { chunksOf, type Flattening, tokensOf, valueOfTokens } from '../state/graph.ts'
 import { Tracker } from '../state/tracker.ts'
-import { type Answer, type Behaviour, type Fields, type Message, resultOf } from './behaviour.ts'
-import { type ChangeSnapshot, copyOf } from './program.ts'
+import { Alarms, type SavedAlarms } from './alarms.ts'
+import { type Answer, type Behaviour, type Fields, type Message, resultOf, type Turn } from './behaviour.ts'
+import { type ChangeSnapshot, codec, copyOf } from './program.ts'
+import { answerOnce, type Generation, type Identified, WITH_ID } from './request-ids.ts'
 
 /** All that changes can reach. */
 export interface Root {
   state: Fields
   /** The fields of an initial state that were filled in once. A handler may have deleted them since. */
   readonly declared: Set<string>
+  alarms?: SavedAlarms
+  requests?: Generation[]
 }
 
 /** A write in the log. @param term that of its entry */
@@ -26,8 +31,24 @@ export type Effect = readonly [
   wallMs: number,
   changes: readonly Changes[],
   result: unknown,
-  failure?: Failure,
+  failure?: Failure | undefined,
+  published?: readonly Publication[],
 ]
+
+/** The surroundings of a write. */
+export interface Occasion {
+  readonly term: number
+  readonly nowMs: number
+  readonly seedOf: () => number
+}
+
+/** An alarm whose handler has thrown, or has called `ctx.replyError`. */
+export interface FailedAlarm {
+  readonly name: string
+  readonly error: Error
+  readonly failures: number
+  readonly isRetried: boolean
+}
 
 /** An effect that this replica has proposed, and has not applied yet. */
 interface Proposed {
@@ -37,6 +58,8 @@ interface Proposed {
   /** Set while it is applied tentatively. */
   layer: Layer | null
 }
+
+const NO_RESULT: Answer = { result: undefined }
 
 export class ChangeLog {
   /** The time of the last committed write. */
@@ -65,34 +88,95 @@ export class ChangeLog {
   }
 
   /** Runs a write after those that are proposed, and leaves the state as it was. @param onThrow gets the error of the handler */
-  run(
-    [name, payload]: Message,
-    term: number,
-    nowMs: number,
-    seedOf: () => number,
-    onThrow: (error: Error) => void,
-  ): Effect {
-    const wallMs = this.#advance(term, nowMs)
-    const tracker = this.#enter()
+  run(operation: Message, occasion: Occasion, onThrow: (name: string, error: Error) => void): Effect {
+    const behaviour = this.#behaviour
+    const wallMs = this.#advance(occasion.term, occasion.nowMs)
+    const [id, [name, payload]] = operation[0] === WITH_ID ? (operation[1] as Identified) : [null, operation]
     // A local caller still has the payload, and may send it again.
     const message = [name, copyOf(payload)] as const
-    this.#behaviour.handlerOf(name)
-    let answer = { result: undefined } as Answer
-    let changes: Changes | null = null
+    const tracker = this.#enter()
+    behaviour.handlerOf(name)
     try {
-      changes = tracker.write(() => {
-        answer = this.#behaviour.call(message, wallMs, seedOf)
+      return this.#write(tracker, occasion, wallMs, (turn, root) => {
+        const handle = (): Answer => behaviour.call(message, turn)
+        return id === null ? handle() : answerOnce(root, [id, message], wallMs, handle)
       })
     } catch (thrown) {
-      answer = { refusal: toError(thrown) }
-      onThrow(answer.refusal)
+      const refusal = toError(thrown)
+      onThrow(name, refusal)
+      // A failure is logged too, because it may depend on writes that are not committed.
+      return this.#write(tracker, occasion, wallMs, () => ({ refusal }))
     }
+  }
+
+  /** The time at which `runAlarm` has work. It may be outdated while entries are proposed. */
+  get dueMs(): number {
+    const { declarations } = this.#behaviour
+    // A group without writes stays empty until an alarm is due, so that it can give way to one that has data.
+    if (this.#isUndeclared)
+      return this.wallMs > 0 ? 0 : Math.min(...declarations.values().map(({ alarm }) => alarm.atMs))
+    return this.#firstAlarm?.atMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Like `run`, for the earliest alarm. @param maxBytes the limit of the effect @returns undefined if none is due */
+  runAlarm(occasion: Occasion, maxBytes: number, onFailure: (failed: FailedAlarm) => void): Effect | undefined {
+    const wallMs = this.#advance(occasion.term, occasion.nowMs)
+    const tracker = this.#enter()
+    if (this.dueMs > wallMs) return undefined
+    if (this.#isUndeclared) return this.#write(tracker, occasion, wallMs, () => NO_RESULT)
+    const { name } = this.#firstAlarm!
+    try {
+      let answer = NO_RESULT
+      const effect = this.#write(tracker, occasion, wallMs, (turn) => {
+        answer = this.#behaviour.call([name, codec.decode(turn.alarms!.take(wallMs).payload)], turn)
+        return NO_RESULT
+      })
+      codec.encode(effect, maxBytes)
+      if ('refusal' in answer) onFailure({ name, error: answer.refusal, failures: 1, isRetried: false })
+      return effect
+    } catch (thrown) {
+      const error = toError(thrown)
+      return this.#write(tracker, occasion, wallMs, (turn) => {
+        onFailure({ name, error, ...turn.alarms!.fail(error, wallMs, this.#behaviour.handlers.has(name)) })
+        return NO_RESULT
+      })
+    }
+  }
+
+  /** @throws what `handle` throws */
+  #write(
+    tracker: Tracker,
+    { term, seedOf }: Occasion,
+    wallMs: number,
+    handle: (turn: Turn, root: Root) => Answer,
+  ): Effect {
+    const root = tracker.root as Root
+    const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [] }
+    let answer = NO_RESULT
+    const changes = tracker.write(() => {
+      if (this.#isUndeclared) turn.alarms.declare(this.#behaviour.declarations)
+      answer = handle(turn, root)
+    })
     const all = [this.#defaults?.changes ?? null, changes].filter((one) => one !== null)
-    // A failure is logged too, because it may depend on writes that are not committed.
     this.#error = 'refusal' in answer ? answer.refusal : null
-    return 'refusal' in answer
-      ? [term, wallMs, all, undefined, failureOf(answer.refusal)]
-      : [term, wallMs, all, answer.result]
+    const result = 'result' in answer ? answer.result : undefined
+    const failure = this.#error === null ? undefined : failureOf(this.#error)
+    if (turn.published.length > 0) return [term, wallMs, all, result, failure, turn.published]
+    return failure === undefined ? [term, wallMs, all, result] : [term, wallMs, all, result, failure]
+  }
+
+  get #firstAlarm(): SavedAlarms['queue'][number] | undefined {
+    const queue = this.#root.alarms?.queue
+    return queue && (this.#containers.at(queue, 0) as (typeof queue)[number] | undefined)
+  }
+
+  /** Whether the setup declares other alarms than those that have taken effect. */
+  get #isUndeclared(): boolean {
+    const { declarations } = this.#behaviour
+    const declared = this.#root.alarms?.declared
+    if (declared === undefined) return declarations.size > 0
+    if (this.#containers.sizeOf(declared) !== declarations.size) return true
+    return declarations.entries().some(([slot, { signature }]) => this.#containers.get(declared, slot) !== signature)
   }
 
   /** Like `run`, for a conversion of the whole state. */
@@ -140,7 +224,8 @@ export class ChangeLog {
     this.#rewind()
     const tracker = this.#enter()
     this.#behaviour.checkQuery(message[0])
-    return resultOf(tracker.read('query', () => this.#behaviour.call(message, wallMs, seedOf)))
+    const turn = { wallMs, seedOf, alarms: new Alarms(tracker.root as Root), published: null }
+    return resultOf(tracker.read('query', () => this.#behaviour.call(message, turn)))
   }
 
   snapshot(): ChangeSnapshot {

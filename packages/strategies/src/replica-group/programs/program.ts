@@ -1,5 +1,6 @@
 import { DataCodec } from '@troupe/core/internal'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
+import type { Feeds, SavedFeed } from '../outputs/feeds.ts'
 
 /** The user's code in a group: a state machine or a replicated actor. */
 export interface Program {
@@ -8,6 +9,8 @@ export interface Program {
   readonly version: number
   /** Whether it can convert its state for older code. */
   readonly canDowngrade: boolean
+  /** Whether a start runs the user's code on the log again. */
+  readonly replays: boolean
   /** Makes a new, empty state. */
   machine(): AnyMachine
   /** Completes an operation on the primary, or rejects it by throwing. */
@@ -16,6 +19,8 @@ export interface Program {
   describe(operation: unknown): string
   /** The parts of a machine's state that replicas compare, with their names; null if it cannot be read in one piece. */
   partsOf(machine: AnyMachine): readonly (readonly [name: string, value: unknown])[] | null
+  /** The values that a replicated actor has published. */
+  feedsOf?(machine: AnyMachine): Feeds
 }
 
 /** The messages of the ref of a group. */
@@ -23,8 +28,10 @@ export interface Facade {
   /** The id of their protocol. */
   readonly id: string
   readonly kinds: ReadonlyMap<string, 'write' | 'read' | 'status'>
-  /** Makes the operation or the query of a message. */
-  wrap(message: string, payload: unknown): unknown
+  /** The option `replay` of each output. */
+  readonly outputs: ReadonlyMap<string, number>
+  /** Makes the operation or the query of a message. @param id only for a write of a replicated actor */
+  wrap(message: string, payload: unknown, id?: string): unknown
 }
 
 /** The snapshot of a replicated actor. */
@@ -45,6 +52,7 @@ export interface ChangeSnapshot {
   readonly format: number
   readonly chunks: readonly Uint8Array[]
   readonly wallMs: number
+  readonly feeds?: readonly SavedFeed[]
 }
 
 export function isActorSnapshot(snapshot: unknown): snapshot is ActorSnapshot {

@@ -151,7 +151,7 @@ test('replicaGroup rejects a definition that cannot be replicated, with a way ou
   rejects((ctx) => ctx.state([]), /plain data/)
   rejects((ctx) => ctx.state({}) && ctx.state({}), /called once/)
   rejects(() => ({ sell() {} }), /calls ctx.state/)
-  rejects(() => ({ $check() {} }), /without a leading/)
+  rejects(() => ({ $status() {} }), /the group uses it/)
   rejects(() => ({}), /passed before the definition/, 'shop/office')
   t.throws(() => replicated('office', () => ({})), { message: /protocol\(/ })
   t.notThrows(() => replicaGroup(system, 'second', office))

@@ -1,14 +1,27 @@
-import { type Clock, type Forwarded, InvalidOptionError, type Protocol, type Random } from '@troupe/core'
+import {
+  type Clock,
+  type Forwarded,
+  InvalidOptionError,
+  type MessageName,
+  type Payload,
+  type Protocol,
+  type Random,
+} from '@troupe/core'
+import type { OutputOwner } from '@troupe/core/hooks/internal'
+import type { AlarmOptions, AlarmTime, PendingAlarm } from '../../time/alarms.ts'
 import type { ReplicaGroupStatus } from '../status.ts'
 import type { VersionOptions } from './versions.ts'
 
 /** The definition of a replicated actor. Pass it to `replicaGroup`. */
 export interface Replicated<P> extends Protocol<P> {
-  readonly replicate: (context: ReplicatedContext) => object
+  readonly replicate: (context: AnyContext) => object
 }
 
-/** The context of a replicated actor. A write takes effect only through the state and its result. */
-export interface ReplicatedContext {
+type AnyProtocol = Record<string, (payload: unknown) => unknown>
+export type AnyContext = ReplicatedContext<AnyProtocol>
+
+/** The context of a replicated actor. A write takes effect only through the state, alarms, outputs and its result. */
+export interface ReplicatedContext<P = unknown> extends OutputOwner<P> {
   /**
    * The state, as plain data. Change it in place, in handlers that are no `query`. Call it once, in the setup.
    *
@@ -18,12 +31,29 @@ export interface ReplicatedContext {
   /** The group's version. It is lower than that of this code until all nodes are updated. */
   readonly version: number
   /**
-   * Both methods return the primary's time when it accepted the write, in ms since 1970. That time never goes back. A query gets the
-   * time of its replica, if that is later.
+   * Both methods return the time at which the primary accepted the write, in ms since 1970. That time never goes back, and the other
+   * nodes outvote a wrong clock. A query gets the time of its replica, if that is later.
    */
   readonly clock: Clock
   /** Repeats its numbers in a simulation. They are predictable, so use them for no secret. */
   readonly random: Random
+  /**
+   * Schedules a message to this actor, which takes effect once, on whichever replica is the primary by then. If its handler throws, it is
+   * retried. It replaces an alarm with the same message and `id`. An alarm in the setup is set once, however often the setup runs.
+   *
+   * @throws {InvalidOptionError | UnknownOptionError | NotSerializableError}
+   */
+  alarm<K extends MessageName<P>>(
+    name: K,
+    time: AlarmTime & Omit<AlarmOptions<P, K>, 'timeoutMs'>,
+    ...payload: Payload<P, K>
+  ): void
+  /** Deletes an alarm without an `id`. */
+  alarm(name: MessageName<P>, time: null): void
+  /** Deletes an alarm. @returns whether there was one */
+  cancel(name: MessageName<P>, id?: string | null): boolean
+  /** The alarms that are set, earliest first. */
+  alarms(): PendingAlarm<P>[]
   /** A deep copy of a value that may contain parts of the state. Use it in place of `structuredClone`. */
   copy<T>(value: T): T
   /** Refuses the request on purpose, with an error that clients may read. Unlike a throw, it keeps the handler's changes, and is not logged. */
@@ -60,14 +90,14 @@ type ReplicatedHandlers<P> = {
  */
 export function replicated<P>(
   protocol: Protocol<P>,
-  setup: (context: ReplicatedContext) => ReplicatedHandlers<NoInfer<P>>,
+  setup: (context: ReplicatedContext<P>) => ReplicatedHandlers<NoInfer<P>>,
 ): Replicated<P> {
   const id: unknown = protocol?.id
   if (typeof id !== 'string')
     throw new InvalidOptionError('replicated', 'protocol', 'created by protocol(...)', protocol)
   if (typeof setup !== 'function')
     throw new InvalidOptionError(`replicated "${id}"`, 'setup', 'a function that returns the handlers', setup)
-  return { id, replicate: setup }
+  return { id, replicate: setup as Replicated<P>['replicate'] }
 }
 
 export function isReplicated(value: unknown): value is Replicated<unknown> {

@@ -29,6 +29,7 @@ const MACHINE_FACADE: Facade = {
     ['query', 'read'],
     ['status', 'status'],
   ]),
+  outputs: /* @__PURE__ */ new Map(),
   wrap: (_message, payload) => payload,
 }
 
@@ -39,6 +40,7 @@ export function machineProgram(make: () => UserMachine, group: string, options: 
     facade: MACHINE_FACADE,
     version: options.version ?? 1,
     canDowngrade: options.downgrade !== undefined,
+    replays: true,
     machine: () => toRaftMachine(make(), group, options),
     prepare: (operation) => operation,
     describe,

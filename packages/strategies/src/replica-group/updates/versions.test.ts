@@ -54,7 +54,7 @@ const eurosOf = (...amounts) => new Map(amounts.entries())
 // Without a version
 
 for (const hasDisks of [true, false])
-  test(`a graceful update and its rollback ${hasDisks ? 'on disks' : 'in memory'} replay no write with other code (R10)`, async (t) => {
+  test(`a graceful update and its rollback ${hasDisks ? 'on disks' : 'in memory'} replay no write with other code (R11)`, async (t) => {
     const join = ({ system, version, disk }) => {
       const fees = replicated(protocol('fees'), (ctx) => {
         const { amounts } = ctx.state({ amounts: [] })
@@ -72,7 +72,7 @@ for (const hasDisks of [true, false])
     t.deepEqual(site.logs, [])
   })
 
-test('a stop of all nodes just after a write replays it on none of them (R10)', async (t) => {
+test('a stop of all nodes just after a write replays it on none of them (R11)', async (t) => {
   const join = ({ system, version, disk }) => {
     const last = replicated(protocol('last'), (ctx) => {
       const state = ctx.state({ version: null })
@@ -92,7 +92,7 @@ test('a stop of all nodes just after a write replays it on none of them (R10)', 
 // With a version
 
 for (const kind of Object.keys(KINDS)) {
-  test(`the version of ${kind} rises only when all nodes have the code, also after crashes (R11)`, async (t) => {
+  test(`the version of ${kind} rises only when all nodes have the code, also after crashes (R10)`, async (t) => {
     const site = await feeSite(kind, { names: 'abcd' })
     for (const [id, name] of [...'abcd'].entries()) {
       t.is(await site.ask(name, 'write', id), 5)
@@ -105,7 +105,7 @@ for (const kind of Object.keys(KINDS)) {
     t.deepEqual(await site.ask('b', 'query'), { version: 2, euros: eurosOf(5, 5, 5, 5, 9) })
   })
 
-  test(`older code of ${kind} is refused, and changes nothing (R12)`, async (t) => {
+  test(`older code of ${kind} is refused, and changes nothing (R10)`, async (t) => {
     const site = await feeSite(kind)
     await site.ask('a', 'write', 0)
     await site.deploy('2')
@@ -121,7 +121,7 @@ for (const kind of Object.keys(KINDS)) {
     t.deepEqual(await site.ask('a', 'query'), { version: 2, euros: eurosOf(5, 9) })
   })
 
-  test(`${kind} with downgrade returns to the version of older code (R12)`, async (t) => {
+  test(`${kind} with downgrade returns to the version of older code (R10)`, async (t) => {
     const site = await feeSite(kind, { second: { downgrade: toEuros } })
     for (const [id, version] of ['2', '1', '2'].entries()) {
       await site.deploy(version)
@@ -149,7 +149,7 @@ for (const kind of Object.keys(KINDS)) {
     t.is(await site.ask('a', 'write', 0), 9)
   })
 
-  test(`updates and rollbacks of ${kind} change no acknowledged write, under traffic and faults (R10)`, async (t) => {
+  test(`updates and rollbacks of ${kind} change no acknowledged write, under traffic and faults (R11)`, async (t) => {
     for (let seed = 1; seed <= times(4, 60); seed++) await updateAtRandom(t, kind, seed)
   })
 }
@@ -209,7 +209,7 @@ async function updateAtRandom(t, kind, seed) {
   t.notRegex(site.logs.join('\n'), /differ|other results|lost its quorum/, `seed ${seed}`)
 }
 
-test('the version does not begin to rise while the group has too few backups, so a rollback remains possible (R11)', async (t) => {
+test('the version does not begin to rise while the group has too few backups, so a rollback remains possible (R10)', async (t) => {
   const strategy = { name: 'two-backups', guarantee: new Synchronous().guarantee, acknowledgements: () => 2 }
   const site = await feeSite('an actor', { strategy, hasDisks: false, second: { downgrade: toEuros } })
   await site.ask('a', 'write', 0)
@@ -226,7 +226,7 @@ test('the version does not begin to rise while the group has too few backups, so
 
 for (const kind of Object.keys(KINDS))
   for (const end of ['stop', 'crash'])
-    test(`a fix of the migrate of ${kind} changes no acknowledged write, if each node gets it after a ${end} (R10)`, async (t) => {
+    test(`a fix of the migrate of ${kind} changes no acknowledged write, if each node gets it after a ${end} (R11)`, async (t) => {
       const migrations = { 2: () => JSON.parse('{'), fixed: toCents }
       const join = ({ system, version, disk }) =>
         version === '1'

@@ -1,8 +1,10 @@
-import { type Disk, type DiskLock, FileInUseError } from '@troupe/core'
+import { type Disk, type DiskFullError, type DiskLock, FileInUseError } from '@troupe/core'
 import { Serial } from '@troupe/core/internal'
 import type { StorageHost } from '../storage.ts'
 import { type LogNames, OpenLog } from './open-log.ts'
 import { Scrubber } from './scrubbing.ts'
+
+const ROOM_MS = 500
 
 /**
  * A log for one or many groups. It is open, and its name locked, while it has a user, such as a group. After a failure it is read again for the
@@ -59,11 +61,19 @@ export class DiskLog {
     const open = new OpenLog(this.#disk, this.#names, this.#segmentBytes, {
       written: () => this.#recordSoon(),
       warn: (message) => void this.#warnings.push(message),
+      awaitRoom: (error) => this.#awaitRoom(error),
     })
     this.#open = open
     await open.read(this.#lastRead)
     this.#lastRead = open
     return open
+  }
+
+  async #awaitRoom(error: DiskFullError): Promise<void> {
+    const [host] = this.#hosts.values()
+    if (host?.diskFull === undefined) throw error
+    host.diskFull(error)
+    await host.sleep(ROOM_MS).catch(() => Promise.reject(error))
   }
 
   attach(group: string, host: StorageHost): void {

@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile, FileClosedError, FileNotFoundError } from '@troupe/core'
+import { type Disk, type DiskFile, DiskFullError, FileClosedError, FileNotFoundError } from '@troupe/core'
 import { DataCodec, Serial } from '@troupe/core/internal'
 import type { SnapshotId } from '../core/message.ts'
 import type { Entry, EntryId } from '../core/raft-log.ts'
@@ -23,6 +23,8 @@ export interface LogNames {
 interface LogListener {
   readonly written: () => void
   readonly warn: (message: string) => void
+  /** Resolves when an append is to be tried again, and rejects if it is not. */
+  readonly awaitRoom: (error: DiskFullError) => Promise<void>
 }
 
 /** A change of the log of one group. With a `snapshot`, the log restarts behind it. */
@@ -335,7 +337,17 @@ export class OpenLog {
       records.push(record)
       end += record.length
     }
-    await file.append(records.length === 1 ? records[0]! : concat(records, end - file.sizeBytes), sync)
+    const bytes = records.length === 1 ? records[0]! : concat(records, end - file.sizeBytes)
+    for (;;) {
+      try {
+        await file.append(bytes, sync)
+        break
+      } catch (error) {
+        if (!(error instanceof DiskFullError)) throw error
+        // The file has kept its length.
+        await this.#listener.awaitRoom(error)
+      }
+    }
     for (const step of steps) {
       const log = this.#groups.get(step.group) ?? new GroupLog()
       this.#groups.set(step.group, log)

@@ -1,0 +1,205 @@
+/*
+ * Holds a state machine's replica back if the replay of its log ends the process, or gives other results than the first run.
+ *
+ * Both are recorded in the file `replicas-NAME.replay`. A start raises the count of crashes before it applies an entry, and lowers it
+ * afterwards. The results are saved beside the log, so no write waits for them. Without the file, a replay is trusted.
+ */
+import { type Context, type Disk, TroupeError } from '@troupe/core'
+import { logRetry } from '@troupe/core/internal'
+import type { RaftCore } from '../consensus/raft/core/raft-core.ts'
+import type { EntryId } from '../consensus/raft/core/raft-log.ts'
+import type { RunningMember } from '../consensus/raft/raft.ts'
+import { diskEntries } from '../replication/disk-entries.ts'
+import { EntriesDamagedError } from '../replication/errors.ts'
+import type { EntryStorage } from '../replication/kept-entries.ts'
+import type { Digests, StateDigest } from './comparison/digests.ts'
+
+/** The sum of the hashes of the results after the snapshot `after`, up to an entry. */
+interface Results extends EntryId {
+  readonly after: number
+  readonly sum: number
+  readonly state: StateDigest | null
+}
+
+interface Saved {
+  /** The id of the replica. */
+  readonly id: string
+  /** The replays in a row that have not ended. */
+  readonly crashes: number
+  readonly results: Results | null
+}
+
+/** A replica is held back. Its files are intact. */
+export class ReplayError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.ReplayError')
+  override readonly name = 'ReplayError'
+  readonly code = 'RAFT_REPLAY'
+}
+
+/** One start of the member. */
+interface Run {
+  readonly core: RaftCore
+  readonly digests: Digests
+  readonly wake: () => void
+  /** The replay ends with this entry. */
+  readonly lastIndex: number
+  /** The results of an earlier run, until the replay has passed them. */
+  expected: Results | null
+  /** `counting`: the raised count is being saved. `replaying`: a crash would count now. */
+  phase: 'waiting' | 'counting' | 'replaying' | 'done'
+  /** The running sum of the hashes at each entry from `first` on. */
+  sums: number[]
+  first: number
+  last: EntryId
+}
+
+const KEY = 'replay'
+/** A kill may hit a harmless replay too, but hardly so often in a row. */
+const MAX_CRASHES = 3
+const HOLD_MS = 600_000
+const SAVE_MS = 1_000
+
+export class ReplayGuard {
+  readonly #ctx: Pick<Context<object>, 'clock' | 'log' | 'task'>
+  readonly #disk: Disk
+  readonly #file: string
+  #storage: EntryStorage<Saved>
+  #saved: Saved = { id: '', crashes: 0, results: null }
+  #savedMs = Number.NEGATIVE_INFINITY
+  #saves = 0
+  #heldUntilMs = Number.NEGATIVE_INFINITY
+  #run: Run | null = null
+
+  constructor(ctx: Pick<Context<object>, 'clock' | 'log' | 'task' | 'onStop'>, disk: Disk, file: string) {
+    this.#ctx = ctx
+    this.#disk = disk
+    this.#file = file
+    this.#storage = diskEntries(disk, file)
+    ctx.onStop(() => this.#storage.close?.())
+  }
+
+  /** Call it before the first start of a replica that was on the disk. */
+  async load(id: string): Promise<void> {
+    try {
+      const saved = new Map(await this.#storage.load()).get(KEY)
+      if (saved?.id === id) this.#saved = saved
+    } catch (error) {
+      if (!(error instanceof EntriesDamagedError)) throw error
+      this.#ctx.log.warn(`the file ${this.#file} is corrupt, so the next replay is not checked; check the disk`)
+      this.#storage = diskEntries(this.#disk, this.#file)
+    }
+    if (this.#saved.crashes < MAX_CRASHES) return
+    // The next start may have other code, and tries once more.
+    this.#saved = { ...this.#saved, crashes: MAX_CRASHES - 1 }
+    await this.#storage.save(KEY, this.#saved)
+    this.#heldUntilMs = this.#ctx.clock.now() + HOLD_MS
+  }
+
+  /** Why a replica must not start now; null if it may. */
+  holdOf(id: string): ReplayError | null {
+    if (id !== this.#saved.id || this.#ctx.clock.now() >= this.#heldUntilMs) return null
+    return new ReplayError(
+      `the process has ended ${MAX_CRASHES} times in a row while it applied the log, so it waits 10 minutes for the next attempt; ` +
+        'fix the state machine or give it more memory, and restart the node',
+    )
+  }
+
+  started(id: string, { core, wake }: RunningMember, digests: Digests): void {
+    if (id !== this.#saved.id) this.#saved = { id, crashes: 0, results: null }
+    const { applied, lastIndex, last } = core.log
+    const hasOperations = core.log.from(applied + 1, Infinity)?.some(({ data }) => data.length > 0) === true
+    const phase = hasOperations ? 'waiting' : 'done'
+    this.#run = {
+      core,
+      digests,
+      wake,
+      lastIndex,
+      expected: this.#saved.results,
+      phase,
+      sums: [0],
+      first: applied,
+      last,
+    }
+  }
+
+  mayApply(): boolean {
+    const run = this.#run!
+    if (run.phase !== 'waiting') return run.phase !== 'counting'
+    run.phase = 'counting'
+    this.#save({ ...this.#saved, crashes: this.#saved.crashes + 1 }, () => {
+      run.phase = 'replaying'
+      run.wake()
+    })
+    return false
+  }
+
+  /** @param hash that of the entry's result @throws {ReplayError} */
+  applied(entry: EntryId, hash: number): void {
+    const run = this.#run!
+    // A snapshot has replaced the entries before this one.
+    if (entry.index !== run.first + run.sums.length) [run.first, run.sums] = [entry.index - 1, [0]]
+    run.sums.push((run.sums.at(-1)! + hash) | 0)
+    run.last = entry
+    if (run.expected !== null) return void this.#compare(run, run.expected)
+    // A short log is covered early, and a long one by the ticks.
+    const { after = 0, index = 0 } = this.#saved.results ?? {}
+    if (hash !== 0 && entry.index - index > index - after) this.#saveResults(run)
+  }
+
+  #compare(run: Run, { after, index, term, sum, state }: Results): void {
+    const { last, first, sums, digests } = run
+    if (last.index >= index) run.expected = null
+    const hasOtherState = last.index === state?.index && last.term === state.term && digests.differsFrom(state)
+    const isComparable = last.index === index && last.term === term && after === first
+    if (!hasOtherState && (!isComparable || sums.at(-1) === sum)) return
+    run.expected = this.#saved.results
+    throw new ReplayError(
+      `the state machine has replayed the writes up to entry ${last.index} with other results than it had before; ` +
+        'start the code that has run them, and update that gracefully or with a higher version. ' +
+        `To accept the other results, stop the node and delete ${this.#file}`,
+    )
+  }
+
+  /** Call it on each tick of the host. @param isRunning false if the member has ended, which the process has survived */
+  tick(isRunning: boolean): void {
+    const run = this.#run
+    if (run === null) return
+    const { applied, committed } = run.core.log
+    const isDone = applied >= run.lastIndex
+    if (run.phase === 'replaying' && (isDone || applied >= committed || !isRunning)) {
+      run.phase = isDone ? 'done' : 'waiting'
+      if (isDone) this.#saved = { ...this.#saved, crashes: 0 }
+      this.#save(this.#saved)
+    }
+    if (isRunning && run.expected === null && this.#ctx.clock.now() - this.#savedMs >= SAVE_MS) this.#saveResults(run)
+  }
+
+  #saveResults(run: Run): void {
+    const after = run.core.snapshot.index
+    if (after > run.first && after < run.first + run.sums.length)
+      [run.first, run.sums] = [after, run.sums.slice(after - run.first)]
+    const { last, first, sums, digests } = run
+    const before = this.#saved.results
+    const results = { index: last.index, term: last.term, after: first, sum: (sums.at(-1)! - sums[0]!) | 0 }
+    const state = digests.lastState
+    const isNew = results.sum !== (before?.sum ?? 0) || state?.index !== before?.state?.index
+    if (!isNew || sums.length === 1 || this.#saves > 0 || run.phase !== 'done') return
+    this.#saved = { ...this.#saved, results: { ...results, state } }
+    this.#savedMs = this.#ctx.clock.now()
+    this.#save(this.#saved)
+  }
+
+  /** The replica also runs if this fails. */
+  #save(saved: Saved, then?: () => void): void {
+    this.#saves++
+    this.#ctx.task(async () => {
+      try {
+        await this.#storage.save(KEY, saved)
+      } catch (error) {
+        logRetry(this.#ctx, error, { what: `cannot save ${this.#file}`, isExpected: true })
+      }
+      this.#saves--
+      then?.()
+    })
+  }
+}
