@@ -7,7 +7,7 @@ import { constantName, type Program, type ScenarioFile } from '../../packages/cl
 
 const sim = fileURLToPath(new URL('..', import.meta.url))
 /** Stays outside of the bundle: the simulator allows its unused reads of the time by the path of its file. */
-const CRONER = realpathSync(join(sim, '../packages/data/node_modules/croner/dist/croner.js'))
+const CRONER = realpathSync(join(sim, '../packages/strategies/node_modules/croner/dist/croner.js'))
 
 /** Entry functions that a bundle can run with a scenario. */
 const PROGRAMS = {

@@ -42,6 +42,11 @@ export async function call(client: SimulatedClient): Promise<void> {
   if (random.below(3) === 0) void changeRepeatedly(client, caller, key)
 }
 
+/** Like `call`, for the list alone. */
+export async function callList(client: SimulatedClient): Promise<void> {
+  void useList(client, callerOf(client))
+}
+
 function callerOf(client: SimulatedClient): Caller {
   return callers.getOrInsertComputed(client, () => {
     const entrance = client.system.spawn(entranceOf(siteOf(client).terms, { eject: { baseMs: 1_000 } }))

@@ -6,7 +6,17 @@ import { type ReplicaGroupStatus, type ReplicaGroups, replicaGroups } from '@tro
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import type { Violate } from './laws.ts'
 import { ListAnswers } from './list-answers.ts'
-import { joinList, type ListCode, type ListRef, releaseOf, replayerOf, type Seen, valuesAfter } from './list-code.ts'
+import {
+  hasAlarm,
+  joinList,
+  type ListCode,
+  type ListRef,
+  MAX_ALARM_MS,
+  plainRunOf,
+  releaseOf,
+  replayerOf,
+  type Seen,
+} from './list-code.ts'
 import { GROUP_STRATEGIES, NODES, type Terms } from './terms.ts'
 
 /** The latest process of a node. */
@@ -17,6 +27,8 @@ interface Member extends ListRef {
   readonly view: () => ReplicaGroupStatus
   /** The ids that its present replica has applied. */
   readonly applied: Set<number>
+  /** The last value that its subscriber has got; null before the first one, and after a gap. */
+  published: Seen | null
 }
 
 const HEAL_MS = 40_000
@@ -64,12 +76,24 @@ export class GroupList {
     const list = joinList(system, code)
     const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
     const isReady = (): boolean => part.whyNotReady!(part.read()) === null
-    this.#groups.set(name, { ...list, code, isReady, view: () => part.read() as ReplicaGroupStatus, applied })
+    const member = { ...list, code, isReady, view: () => part.read() as ReplicaGroupStatus, applied, published: null }
+    this.#groups.set(name, member)
+    list.watch?.((seen) => this.#published(member, seen))
     this.#operators.set(node, replicaGroups(system))
     const isLoss = mistake !== null || this.#lacksData.get(name)?.() === true || (await files)?.length === 0
     if (incarnation === 1 || !isLoss) return
     this.#hasLostTwo ||= [...this.#lacksData].some(([other, lacks]) => other !== name && lacks())
     this.#lacksData.set(name, () => !isReady())
+  }
+
+  /** A published value is judged like an answer. It follows the one before, unless a gap was reported. */
+  #published(member: Member, seen: Seen | null): void {
+    const before = member.published
+    member.published = seen
+    if (seen === null) return
+    this.#answers.add(member, seen, {})
+    if (before !== null && seen.length !== before.length + 1)
+      this.#violate('group-output-skips', `value ${seen.length} has followed value ${before.length}`)
   }
 
   isReady(node: string): boolean {
@@ -144,6 +168,7 @@ export class GroupList {
     const id = node === this.readOnlyNode ? null : wanted
     const ids = id !== null && id % 3 === 0 ? [id, -id, null] : [id]
     if (id !== null && id % 4 === 0) void this.#checkFailure(member.fail?.(id + 1))
+    if (id !== null && id % 5 === 0) void this.#repeat(member, id + 0.5)
     const requests = ids.map((each) => this.#request(node, each))
     void this.#checkOrder(node, ids, requests)
     await requests[0]
@@ -162,6 +187,14 @@ export class GroupList {
     if (id !== null) this.#acknowledged.push(id)
     this.#answers.add(ref, seen, floors)
     return seen
+  }
+
+  /** Sends one write three times with a request id. The list must have it at most once. */
+  async #repeat({ ref, writeOnce }: Member, id: number): Promise<void> {
+    if (writeOnce === undefined) return
+    const write = async (): Promise<void> => this.#answers.add(ref, await writeOnce(id), {})
+    await Promise.allSettled([write(), write()])
+    await Promise.allSettled([write()])
   }
 
   /** A write that throws must fail, with its own error or with that of a fault. */
@@ -217,20 +250,35 @@ export class GroupList {
     }
     for (const node of this.#groups.keys()) await this.use(node, cluster.unique())
     // The ref of the last write sees that, whichever replica answers.
-    const { entries = [], first, values } = await [...this.#groups.values()].at(-1)!.ref.ask('query', 'all')
+    const { ref } = [...this.#groups.values()].at(-1)!
+    const isActor = this.#terms.groupCode === 'actor'
+    if (isActor) await cluster.sleep(2 * MAX_ALARM_MS)
+    const { entries = [], first, values, rung = [] } = await ref.ask('query', 'all')
     const ids = entries.map(({ id }) => id)
+    const plain = plainRunOf(isActor ? entries : [])
+    if (isActor) this.#auditEffects(ids, rung)
     if (new Set(ids).size < ids.length) this.#violate('entry-applied-twice', `the group has ${ids}`)
     if (entries.some(({ wallMs }, i) => wallMs < (entries[i - 1]?.wallMs ?? 0)))
       this.#violate('group-time-goes-back', `the writes got the times ${entries.map(({ wallMs }) => wallMs)}`)
-    if (values !== undefined && values !== valuesAfter(entries))
+    if (values !== undefined && values !== plain.values)
       this.#violate('group-state-differs', `a plain object has other values after the writes ${ids}`)
     const hasStartedAgain = this.#hasLostTwo && (this.#hasRecovered || this.#answers.sawOtherList(first))
     const isAsynchronous = this.#terms.groupStrategy === 'asynchronous'
     if (hasStartedAgain) {
       if (!isAsynchronous) this.#auditSurvivors(ids)
     } else if (isAsynchronous) this.#auditReplicated(ids)
-    else this.#answers.audit(entries)
+    else this.#answers.audit(entries, plain.answers)
     return true
+  }
+
+  /** Each alarm has fired once and not early, and each subscriber has got the last value. */
+  #auditEffects(ids: readonly number[], rung: NonNullable<Seen['rung']>): void {
+    const [due, fired] = [ids.filter(hasAlarm), rung.map(([id]) => id)]
+    if (`${due.sort()}` !== `${fired.sort()}` || rung.some(([, lateMs]) => lateMs < 0))
+      this.#violate('group-alarm-misfires', `the alarms of ${due} were due, and these have fired: ${rung.join(' ')}`)
+    for (const [name, { published }] of this.#groups)
+      if (published?.length !== ids.length)
+        this.#violate('group-output-skips', `${name} has got value ${published?.length} of ${ids.length}`)
   }
 
   /** Even after the loss of a majority, an acknowledged write is lost only with all replicas that had it (R7). */

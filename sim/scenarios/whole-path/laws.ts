@@ -41,6 +41,8 @@ const VIOLATIONS = [
   'group-replicas-differ',
   'group-time-goes-back',
   'group-state-differs',
+  'group-alarm-misfires',
+  'group-output-skips',
   'group-runs-older-code',
   'group-loses-replicated-write',
   'group-never-heals',

@@ -50,15 +50,21 @@ export class ListAnswers {
     return this.#answers.some(({ seen }) => (seen.first ?? first) !== first)
   }
 
-  audit(entries: readonly Entry[]): void {
+  /** @param answers those of the same writes on a plain object */
+  audit(entries: readonly Entry[], answers: readonly string[]): void {
     const ids = entries.map(({ id }) => id)
     for (const { seen, floors } of this.#answers) {
-      const what = `${JSON.stringify({ ...seen, ...floors })}, but the list is ${ids}`
+      const what = (): string => `${JSON.stringify({ ...seen, ...floors })}, but the list is ${ids}`
       const sum = sumOf(entries.slice(0, seen.length))
-      if ((ids[seen.length - 1] ?? null) !== seen.last) return void this.#violate('group-not-linearizable', what)
-      if (sum !== seen.sum) return void this.#violate('group-write-changes', `${what}, with the sum ${sum} there`)
+      if ((ids[seen.length - 1] ?? null) !== seen.last) return void this.#violate('group-not-linearizable', what())
+      if (sum !== seen.sum) return void this.#violate('group-write-changes', `${what()}, with the sum ${sum} there`)
+      if (seen.answer !== undefined && seen.answer !== answers[seen.length - 1])
+        return void this.#violate(
+          'group-state-differs',
+          `${what()}, and a plain object answers ${answers[seen.length - 1]}`,
+        )
       const broken = (Object.keys(floors) as (keyof Floors)[]).find((law) => seen.length < floors[law]!)
-      if (broken !== undefined) return void this.#violate(broken, what)
+      if (broken !== undefined) return void this.#violate(broken, what())
     }
   }
 }

@@ -3,6 +3,7 @@
  * a fee, and stores tenths, so a wrong replay, `migrate` or `downgrade` changes a sum that a caller has seen.
  */
 import { type ActorSystem, forClients, protocol, type Ref } from '@troupe/core'
+import { type Output, observe, output } from '@troupe/core/rx'
 import {
   query,
   type ReplicaGroupOptions,
@@ -31,6 +32,10 @@ export interface Seen {
   readonly entries?: readonly Entry[]
   /** The same for the generated values of an actor. */
   readonly values?: string
+  /** The same for the alarms that have fired. */
+  readonly rung?: readonly (readonly [id: number, lateMs: number])[]
+  /** All that a generated write has read. */
+  readonly answer?: string
 }
 
 export interface Entry {
@@ -55,6 +60,9 @@ interface List {
 interface ActorList extends List {
   /** Makes changes, and then throws. */
   fail: (id: number) => void
+  $ring: (alarm: { readonly id: number; readonly atMs: number }) => void
+  /** The answer of each write. */
+  written: Output<Seen>
 }
 
 /** The list as one process runs it. A planted bug replaces a part of it. */
@@ -73,9 +81,14 @@ export interface ListRef {
   readonly ref: Ref<List>
   /** Sends a write that throws. A state machine has none, because it could not undo its changes. */
   fail?(id: number): Promise<void>
+  /** Sends a write with a request id. */
+  writeOnce?(id: number): Promise<Seen>
+  /** Subscribes to the answers of all writes. @param onValue gets null for a gap */
+  watch?(onValue: (seen: Seen | null) => void): void
   status(): Promise<ReplicaGroupStatus>
 }
 
+export const MAX_ALARM_MS = 2_000
 const FEE = 1_000
 const TENTHS = 10
 const BALLAST = Array.from({ length: 5 }, () => new Uint8Array(MESSAGE_BYTES / 4))
@@ -97,7 +110,13 @@ export function releaseOf({ groupUpdate }: Terms, release: string): Pick<ListCod
 export function joinList(system: ActorSystem, code: ListCode): ListRef {
   if (code.kind === 'actor') {
     const ref = replicaGroup(system, listActor(code), code.options)
-    return { ref, fail: (id) => ref.ask('fail', id), status: () => ref.ask('$status') }
+    return {
+      ref,
+      fail: (id) => ref.ask('fail', id),
+      writeOnce: (id) => ref.ask('write', id, { id: `${id}` }),
+      watch: (onValue) => void observe(system, ref, 'written', { onLost: () => onValue(null) }).subscribe(onValue),
+      status: () => ref.ask('$status'),
+    }
   }
   const ref = replicaGroup(system, 'list', () => listMachine(code), { ...code.options, ...machineVersionsOf(code) })
   return { ref, status: () => ref.ask('status') }
@@ -131,31 +150,50 @@ export function replayerOf(
 
 function listActor(code: ListCode): Replicated<ActorList> {
   return replicated(protocol<ActorList>('list'), (ctx) => {
-    const state = ctx.state({ ...emptyState(code), values: initialState() }, code.versions as object)
+    const state = ctx.state(
+      { ...emptyState(code), values: initialState(), rung: [] as [number, number][] },
+      code.versions as object,
+    )
+    const written = output(ctx, 'written')
     return {
+      written: written.handler,
       write(id) {
         const wallMs = ctx.clock.wall()
-        write(state.values, Math.abs(id), wallMs)
-        return append(code, state, { id, amount: ctx.random.below(100), wallMs }, ctx.version)
+        const answer = describeState(write(state.values, Math.abs(id), wallMs))
+        const seen = { ...append(code, state, { id, amount: ctx.random.below(100), wallMs }, ctx.version), answer }
+        const atMs = wallMs + ((id * id) % MAX_ALARM_MS)
+        if (hasAlarm(id)) ctx.alarm('$ring', { at: atMs, id: `${id}` }, { id, atMs })
+        written.next(seen)
+        return seen
       },
+      $ring: ({ id, atMs }) => void state.rung.push([id, ctx.clock.wall() - atMs]),
       fail(id) {
         write(state.values, id)
+        ctx.alarm('$ring', { afterMs: 0 }, { id, atMs: 0 })
+        written.next(seenIn(state, 'end', ctx.version))
         // Such an error is not logged.
         throw forClients(new Error('failed on purpose'))
       },
       query: query((part) => ({
         ...seenIn(state, part, ctx.version),
-        ...(part === 'all' && { values: describeState(state.values) }),
+        ...(part === 'all' && { values: describeState(state.values), rung: state.rung }),
       })),
     }
   })
 }
 
-/** The generated values of a plain object that has had these writes. */
-export function valuesAfter(entries: readonly Entry[]): string {
+export function hasAlarm(id: number): boolean {
+  return id % 2 === 1
+}
+
+/** The answers and the generated values of a plain object that has had these writes. */
+export function plainRunOf(entries: readonly Entry[]): {
+  readonly answers: readonly string[]
+  readonly values: string
+} {
   const values = initialState()
-  for (const { id, wallMs } of entries) write(values, Math.abs(id), wallMs)
-  return describeState(values)
+  const answers = entries.map(({ id, wallMs }) => describeState(write(values, Math.abs(id), wallMs)))
+  return { answers, values: describeState(values) }
 }
 
 function listMachine(code: ListCode): VersionedMachine<number, Seen, Part, Seen> {

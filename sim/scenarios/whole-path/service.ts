@@ -31,6 +31,12 @@ export type Failure = (typeof FAILURES)[number]
 
 export async function startNode(node: SimulatedNode): Promise<void> {
   const site = siteOf(node)
+  await startService(node, site, () => site.fronts.set(node.name, startCaches(node, site)))
+  if (site.terms.hasHotKeys) useHotKeys(node, site)
+}
+
+/** @param startMore starts the other parts that the service uses beside the list */
+export async function startService(node: SimulatedNode, site: Site, startMore?: () => void): Promise<void> {
   const log: LogSink = (level, path, message) => {
     if (level !== 'warn' && level !== 'error') return
     site.list.logged(node.name, message)
@@ -43,10 +49,9 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     { ...DIALECT, messageBytes: MESSAGE_BYTES },
   )
   void site.list.join(node)
-  site.fronts.set(node.name, startCaches(node, site))
+  startMore?.()
   system.register(Service, system.spawn(hosted(serviceOf(node, site)), { name: 'service' }))
   observeStop(node, site)
-  if (site.terms.hasHotKeys) useHotKeys(node, site)
 }
 
 function useHotKeys(node: SimulatedNode, site: Site): void {

@@ -35,8 +35,8 @@ export class Site {
   /** The writes of hot keys count down, and those of callers up. */
   lastHotId = 0
 
-  constructor(first: Machine, clock: Clock) {
-    this.terms = drawTerms(first.random.stream('terms'))
+  constructor(first: Machine, clock: Clock, fixed: Partial<Terms>) {
+    this.terms = { ...drawTerms(first.random.stream('terms')), ...fixed }
     const terms = Object.entries(this.terms).map(([name, value]) => `${name}=${value}`)
     first.note('terms', this.terms)
     this.violate = (name, message) => first.note(name, `${message} (${terms.join(' ')})`)
@@ -47,9 +47,10 @@ export class Site {
   }
 }
 
-export function siteOf(machine: Machine): Site {
+/** @param fixed the terms that are not drawn, if this is the first call of a run */
+export function siteOf(machine: Machine, fixed: Partial<Terms> = {}): Site {
   const slot = machine.outside(emptySlot)
-  slot.site ??= new Site(machine, slot.clock)
+  slot.site ??= new Site(machine, slot.clock, fixed)
   return slot.site
 }
 

@@ -20,10 +20,10 @@ export const groupMutants: readonly Mutant[] = [
   faultyCode('group-replicas-draw-apart', ({ feeAt }, { random }) => ({
     feeAt: (version) => feeAt(version) + random.below(100),
   })),
-  // An update changes no acknowledged write (R10).
+  // An update changes no acknowledged write (R11).
   faultyCode('group-update-ignores-version', ({ feeAt }) => ({ feeAt: () => feeAt(2) })),
   faultyCode('group-skips-migration', ({ versions: { migrate: _, ...versions } }) => ({ versions })),
-  // The version rises when all nodes have the code (R11).
+  // The version rises when all nodes have the code (R10).
   mutant(
     'group-version-stays',
     wholePath,
@@ -31,7 +31,7 @@ export const groupMutants: readonly Mutant[] = [
   ),
   // Queries are linearizable by default (R3).
   faultyCode('group-reads-backups-by-default', ({ options }) => ({ options: { ...options, reads: 'any' } })),
-  // A ref that reads from backups never goes back (R14).
+  // A ref that reads from backups never goes back (R12).
   mutant(
     'group-backup-ignores-reader',
     wholePath,
@@ -40,7 +40,7 @@ export const groupMutants: readonly Mutant[] = [
       return { $recent: (request) => $recent({ ...(request as object), index: 0, written: null }) }
     }),
   ),
-  // A replica that is cut off stops answering (R15).
+  // A replica that is cut off stops answering (R13).
   mutant(
     'group-backup-confirms-itself',
     wholePath,
