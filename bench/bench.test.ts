@@ -259,6 +259,13 @@ slowTest('the bench of replicas measures a lost backup and a distant one [real t
   t.true(distantMedianMs >= 75)
 })
 
+slowTest('the bench of a replicated state compares two sizes', async (t) => {
+  const { status, out, err } = await called('state', '--quick', '--rounds=1', '--json')
+
+  t.is(status, 0, err)
+  t.true(JSON.parse(out)['rotate: large over small'] > 0)
+})
+
 slowTest('the bench of the path reads the orders that it has written', async (t) => {
   const { status, out, err } = await called(
     'path',

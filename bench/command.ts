@@ -25,6 +25,7 @@ import { keyspace } from './replication/keyspace.ts'
 import { keyspaceChanges } from './replication/keyspace-changes.ts'
 import { replicas } from './replication/replicas.ts'
 import { replication } from './replication/replication.ts'
+import { state } from './replication/state.ts'
 import { scale } from './scale/scale.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
@@ -52,6 +53,7 @@ const benches: readonly Bench[] = [
   fileMaintenance,
   replication,
   replicas,
+  state,
   failover,
   slowReceiver,
   soak,
