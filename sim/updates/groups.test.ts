@@ -56,24 +56,49 @@ async function amidWrites(node, firstKey, work) {
   return { result: await ended, tookMs, ...figures }
 }
 
+/** @returns a function that restarts nodes under writes, and counts the rows after each */
+function deployer(t, { processes: [a, b] }) {
+  let rows = 0
+  return async (env, nodes, signal = 'SIGTERM') => {
+    for (const node of nodes) {
+      const { written, failed } = await amidWrites(node === a ? b : a, rows, async () => {
+        await node.kill(signal)
+        await node.restart(env)
+        await untilWhole(node)
+      })
+      rows += written
+      t.deepEqual([failed, (await run(node, 'read')).rows], [0, rows])
+    }
+    return rows
+  }
+}
+
+test.serial(
+  'an actor of the previous release is rolled back, updated and killed, and loses no write (R9)',
+  async (t) => {
+    const { NEW, released } = await built
+    const [old, updated] = [await released(RELEASE), NEW].map((env) => ({ ...env, GROUP_CODE: 'actor' }))
+    const cluster = await started(t, ['a', 'b', 'c'], old)
+    const [a, b, c] = cluster.processes
+    const deploy = deployer(t, cluster)
+
+    await deploy(updated, [a, b])
+    await deploy(old, [b, a])
+    await deploy(updated, [a, b, c])
+    const rows = await deploy(updated, [a, b, c], 'SIGKILL')
+    await Promise.all(cluster.processes.map((node) => node.kill('SIGKILL')))
+    await Promise.all(cluster.processes.map((node) => node.restart(updated)))
+    t.is((await run(a, 'read')).rows, rows)
+  },
+)
+
 test.serial('a group of the previous release is updated, operated and rolled back, and loses no write', async (t) => {
   const { NEW, released } = await built
   const OLD = await released(RELEASE)
   const cluster = await started(t, ['a', 'b', 'c', 'd'], OLD)
   const [a, b, c, d] = cluster.processes
   const file = join(cluster.folder, 'table.backup')
-  let rows = 0
-  const deploy = async (version, nodes) => {
-    for (const node of nodes) {
-      const { written, failed } = await amidWrites(node === a ? b : a, rows, async () => {
-        await node.kill('SIGTERM')
-        await node.restart(version)
-        await untilWhole(node)
-      })
-      rows += written
-      t.deepEqual([failed, (await run(node, 'read')).rows], [0, rows])
-    }
-  }
+  const deploy = deployer(t, cluster)
 
   await deploy(NEW, [a, b])
   t.is((await troupe(a, 'backup', '--group', 'table', file)).status, 0)
