@@ -1,4 +1,3 @@
-export { type IntoOptions, into, type ObserveOptions, observe, type Told, ValuesLostError } from './rx/observe.ts'
 export {
   type Output,
   type OutputName,
@@ -8,5 +7,6 @@ export {
   type OutputValue,
   output,
   type Publisher,
-} from './rx/output.ts'
+} from './actor/output.ts'
+export { type IntoOptions, into, type ObserveOptions, observe, type Told, ValuesLostError } from './rx/observe.ts'
 export { events, peers, type SystemEventOf, systemScheduler, untilStopped } from './rx/system.ts'

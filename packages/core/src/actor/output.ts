@@ -1,9 +1,8 @@
-import type { Observer } from 'rxjs'
-import type { Context } from '../actor/context.ts'
-import type { MessageName } from '../actor/protocol.ts'
-import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
 import { toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
+import type { Context } from './context.ts'
+import type { MessageName } from './protocol.ts'
+import type { ActorRef, AnyRef, Ref } from './ref.ts'
 
 /**
  * A stream of values that an actor publishes. Declare it in the protocol, make it with {@link output}, and subscribe with
@@ -83,8 +82,8 @@ export interface OutputOptions {
   readonly onObservers?: (count: number) => void
 }
 
-/** An actor's side of one of its outputs. It does nothing after the incarnation that made it has ended. */
-export interface Publisher<T> extends Observer<T> {
+/** An actor's side of one of its outputs, and an `Observer` of rxjs. It does nothing after the incarnation that made it has ended. */
+export interface Publisher<T> {
   /** Add it to the handlers under the name of the output. */
   readonly handler: Output<T>
   /** The number of observers. They stay over a restart. */

@@ -67,6 +67,15 @@ export { askTimeoutOf } from '../actor/cell/incarnation.ts'
 export { currentAsk, explainTimeout } from '../actor/cell/lateness.ts'
 export { LocalRef } from '../actor/cell/local-ref.ts'
 export { abortSignalOf } from '../actor/cell/resources.ts'
+export {
+  type OutputOptions,
+  type OutputOwner,
+  type OutputPublisher,
+  type OutputRequest,
+  OWN_OUTPUT,
+  type Publisher,
+  publisherOf,
+} from '../actor/output.ts'
 export { isRestarting, overloadOf, queuedFor } from '../actor/queued-for.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../actor/request-context.ts'
 export {
@@ -96,15 +105,6 @@ export { isNodeDown, whenSilent } from '../remoting/peers/remote-ref.ts'
 export { type DueAsk, type EarlierQueue, LATER_WORK } from '../runtime/admission.ts'
 export { checkFormat } from '../runtime/disk.ts'
 export { RenewedSet } from '../runtime/renewed.ts'
-export {
-  type OutputOptions,
-  type OutputOwner,
-  type OutputPublisher,
-  type OutputRequest,
-  OWN_OUTPUT,
-  type Publisher,
-  publisherOf,
-} from '../rx/output.ts'
 export { resumeAfterWork } from '../supervision/strategies.ts'
 export { hasWithdrawn } from '../system/receptionist.ts'
 

@@ -2,15 +2,6 @@ import type { NextObserver, Observable, Subscriber } from 'rxjs'
 import { actor } from '../actor/actor.ts'
 import { AskError, type AskFailureReason } from '../actor/ask/ask.ts'
 import type { Context } from '../actor/context.ts'
-import { type MessageName, type NameAccepting, type Protocol, protocol } from '../actor/protocol.ts'
-import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
-import type { Terminated } from '../actor/watcher.ts'
-import type { ClientSystem } from '../client/create-system.ts'
-import type { TerminationReason } from '../errors.ts'
-import { InvalidOptionError, SystemStoppedError, TroupeError, toError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
-import type { Cancellable } from '../runtime/runtime.ts'
-import { checkSystem } from '../system/awaited.ts'
 import {
   type ActualPublisher,
   FORWARDED,
@@ -22,7 +13,16 @@ import {
   type OutputName,
   type OutputValue,
   type Total,
-} from './output.ts'
+} from '../actor/output.ts'
+import { type MessageName, type NameAccepting, type Protocol, protocol } from '../actor/protocol.ts'
+import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
+import type { Terminated } from '../actor/watcher.ts'
+import type { ClientSystem } from '../client/create-system.ts'
+import type { TerminationReason } from '../errors.ts'
+import { InvalidOptionError, SystemStoppedError, TroupeError, toError } from '../errors.ts'
+import { checkOptions, is } from '../options.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
+import { checkSystem } from '../system/awaited.ts'
 import { SystemObservable, untilStopped } from './system.ts'
 
 /** Wait before another request to join, if the outcome of the last one is unknown, in ms. */
