@@ -209,7 +209,7 @@ async function agreeOverLinks(
   const acceptors = await Promise.all(
     nodes.map((one) => {
       const token: Protocol<PaxosAcceptor> = protocol<PaxosAcceptor>(`acceptor-${one.name}`)
-      one.register(token, one.spawn(paxosAcceptor({ id: one.name })))
+      one.register(token, one.spawn(paxosAcceptor({ id: one.name, inMemory: true })))
       return done(here.find(token))
     }),
   )
