@@ -39,6 +39,8 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
       announceExposure(ctx, types, router.type)
       // Users' actors stop before this one, and their cleanups may send tells to entities.
       ctx.onStop(async () => void (await Promise.all([router.tells.drain(types.system), fronts.drain()])))
+      // Clients then wait for another server. A retry here could meet the end of the connection, and its outcome would be unknown.
+      ctx.onStop(() => void internalsOf(types.system).registry.withdraw(token.id, ctx.self as ActorRef<never>))
       const subscriptions = new ClientSubscriptions(types, feeds, exposed)
       ctx.onStop(() => subscriptions.end())
       const request = (packed: PackedClientRequest): unknown => {
