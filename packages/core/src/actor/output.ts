@@ -298,6 +298,11 @@ export class OutputPublisher implements Publisher<unknown> {
     for (const observer of this.#observers.values()) observer.lose(count)
   }
 
+  /** Ends only the subscriptions of other systems. */
+  dismissRemote(error: Error): void {
+    for (const observer of this.#observers.values()) if (observer.isNumbered) this.#dismiss(observer, error)
+  }
+
   error(error: unknown): void {
     this.#end(toError(error))
   }

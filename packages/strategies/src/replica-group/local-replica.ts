@@ -417,7 +417,8 @@ export class LocalReplica {
       mayApply: () => this.#guard?.mayApply() ?? true,
       applied: (entry, outcome, stateBytes) => {
         held.digests!.applied(entry, outcome, stateBytes)
-        this.#guard?.applied(entry, held.digests!.lastResult)
+        const checksum = started.member!.machine.checksumAt(entry.index) ?? 0
+        this.#guard?.applied(entry, held.digests!.lastResult + checksum)
       },
       diskFull: (error) => {
         this.#full = { error, untilMs: this.#ctx.clock.now() + FULL_MS }

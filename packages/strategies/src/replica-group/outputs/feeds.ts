@@ -1,7 +1,7 @@
 /*
  * The values that a replicated actor has published, as one replica has applied them.
  *
- * All replicas number the values of an output alike, so a subscriber continues at the next primary. Only the numbers are in a snapshot.
+ * All replicas number the values of an output alike, so a subscriber continues at the next primary. A snapshot has only the values for a replay.
  */
 import type { Failure } from '../../consensus/raft/failure.ts'
 
@@ -13,7 +13,7 @@ export type Publication = readonly [output: string, value: Uint8Array | End]
 /** A place in an output: the number of values before it, and the term of the last one. The term reveals a write that a failover has lost. */
 export type Cursor = readonly [count: number, term: number]
 
-export type SavedFeed = readonly [output: string, cursor: Cursor, end: End | null]
+export type SavedFeed = readonly [output: string, first: Cursor, values: readonly Value[], end: End | null]
 
 export interface FeedBatch {
   /** The number of values that are missing before these; null if it is unknown. */
@@ -40,7 +40,7 @@ export class Feeds {
   #feeds = new Map<string, Feed>()
 
   of(output: string): Feed {
-    return this.#feeds.getOrInsertComputed(output, () => new Feed([0, 0], null))
+    return this.#feeds.getOrInsertComputed(output, () => new Feed([0, 0]))
   }
 
   /** @param term that of the write; null if it was a call, whose values are only counted, because each replica makes its own */
@@ -50,29 +50,38 @@ export class Feeds {
     for (const listener of this.listeners) listener()
   }
 
-  get saved(): readonly SavedFeed[] {
-    const all = [...this.#feeds].map(([output, { last, end }]): SavedFeed => [output, last, end])
-    return all.filter(([, [count], end]) => count > 0 || end !== null)
+  /** @param replays the option `replay` of each output */
+  saved(replays: ReadonlyMap<string, number>): readonly SavedFeed[] {
+    const used = [...this.#feeds].filter(([, { last, end }]) => last[0] > 0 || end !== null)
+    return used.map(([output, feed]) => {
+      const first = feed.start(replays.get(output) ?? 0)
+      return [output, first, feed.valuesAfter(first), feed.end]
+    })
   }
 
   restore(saved: readonly SavedFeed[] = []): void {
-    this.#feeds = new Map(saved.map(([output, cursor, end]) => [output, new Feed(cursor, end)]))
+    this.#feeds = new Map()
+    for (const [output, first, values, end] of saved) {
+      const feed = new Feed(first)
+      for (const { bytes, term } of values) feed.add(bytes, term)
+      feed.end = end
+      this.#feeds.set(output, feed)
+    }
   }
 }
 
 class Feed {
   last: Cursor
-  end: End | null
+  end: End | null = null
   /** The place before the values that are kept. */
   #first: Cursor
   /** By their numbers, from 1. */
   readonly #values = new Map<number, Value>()
   #bytes = 0
 
-  constructor(last: Cursor, end: End | null) {
-    this.last = last
-    this.#first = last
-    this.end = end
+  constructor(first: Cursor) {
+    this.last = first
+    this.#first = first
   }
 
   add(value: Publication[1], term: number | null): void {
@@ -101,6 +110,10 @@ class Feed {
   /** The place of a new subscriber. */
   start(replay: number): Cursor {
     return this.end === null ? this.#cursorAt(Math.max(this.#first[0], this.last[0] - replay)) : this.last
+  }
+
+  valuesAfter([count]: Cursor): readonly Value[] {
+    return Array.from({ length: this.last[0] - count }, (_, i) => this.#values.get(count + 1 + i)!)
   }
 
   /** @param term that of this primary, which has all values of earlier terms that were not lost */

@@ -61,6 +61,7 @@ test('subscribers get each committed value and the end, also through a failover 
   const late = watch(site, 'd')
   await site.world.advance(100)
   t.deepEqual(late.seen, ['complete'])
+  await t.throwsAsync(site.ask('d', 'bid', 5), { message: /has ended permanently/ })
 })
 
 test('a subscriber that was cut off gets what it has missed, or the size of the gap (R15)', async (t) => {
@@ -121,4 +122,23 @@ test('each new subscriber of an output with replay gets a copy of the latest val
 
   t.deepEqual([first.seen, second.seen, third.seen], [[{ price: 2 }], [{ price: 2 }], [{ price: 3 }, { price: 4 }]])
   t.deepEqual(site.logs, [])
+
+  await site.deploy('1')
+  const later = watch(site, 'd', 'latest')
+  await site.world.advance(100)
+  t.deepEqual(later.seen, [{ price: 4 }])
+})
+
+test('a subscription through the ref of another node fails when that node stops (R15)', async (t) => {
+  const site = await siteOf()
+  const { world } = site
+  world.nodes.get('a').system.register(protocol('found'), site.refs.a)
+  site.refs.d = await world.during(world.nodes.get('d').system.find(protocol('found')))
+  const [own, other] = [watch(site, 'a'), watch(site, 'd')]
+  await site.ask('d', 'bid', 1)
+  await world.during(world.stop('a'))
+  await world.advance(2_000)
+
+  t.deepEqual(own.seen, [1, 'complete'])
+  t.like(other.seen, [1, { code: 'VALUES_LOST' }])
 })

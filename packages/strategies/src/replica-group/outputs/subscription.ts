@@ -1,4 +1,4 @@
-import type { Context } from '@troupe/core'
+import { type Context, forClients } from '@troupe/core'
 import { type OutputPublisher, type OutputRequest, publisherOf } from '@troupe/core/hooks/internal'
 import { logRetry } from '@troupe/core/internal'
 import { errorOf } from '../../consensus/raft/failure.ts'
@@ -43,6 +43,8 @@ export class Subscription {
     this.#replay = replay
     this.#routeNow = routeNow
     this.#publisher = this.#newPublisher()
+    // The stop of this actor would complete their subscriptions, although the output continues.
+    ctx.onStop(() => this.#publisher.dismissRemote(stopErrorOf(output)))
   }
 
   handle(request: OutputRequest<unknown>): unknown {
@@ -140,4 +142,9 @@ export class Subscription {
     this.#hasEnded = true
     this.#stop()
   }
+}
+
+function stopErrorOf(output: string): Error {
+  const message = `the node that has passed on the output "${output}" stops; subscribe through another one`
+  return forClients(Object.assign(new Error(message), { name: 'ValuesLostError', code: 'VALUES_LOST' }))
 }

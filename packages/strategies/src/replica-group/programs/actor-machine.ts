@@ -148,7 +148,7 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
 
   snapshot(): ActorSnapshot {
     const snapshot = this.#unused ?? this.#format.snapshot()
-    return 'format' in snapshot ? { ...snapshot, feeds: this.feeds.saved } : snapshot
+    return 'format' in snapshot ? { ...snapshot, feeds: this.feeds.saved(this.#behaviour.outputs) } : snapshot
   }
 
   restore(snapshot: unknown): void {

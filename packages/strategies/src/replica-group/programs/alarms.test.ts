@@ -6,7 +6,7 @@ import { GroupSite } from '../../testing/group-site.ts'
 
 const DAY = 86_400_000
 
-const timers = (setUp = () => {}) =>
+const timers = (setUp = () => {}, exit = () => {}) =>
   replicated(protocol('timers'), (ctx) => {
     const state = ctx.state({ rung: [], sum: 0 })
     setUp(ctx)
@@ -28,6 +28,7 @@ const timers = (setUp = () => {}) =>
         state.sum += amount
         return amount < 0 ? ctx.replyError(new Error('negative')) : { sum: state.sum }
       },
+      $exit: () => exit(),
       now: () => ctx.clock.wall(),
       rung: query(() => state.rung),
       sum: query(() => state.sum),
@@ -98,17 +99,45 @@ test('an alarm that throws or is too large changes nothing, is retried, and is g
   t.regex(site.logs.join(), /"\$flood".*giving up.*"\$fail".*attempt 3\); giving up/)
 })
 
+test('an alarm that ends its process is held back, and the other alarms fire (R14)', async (t) => {
+  let crashes = 0
+  const site = await new GroupSite('abc', (node) => {
+    const exit = () => {
+      if (site.world.nodes.get(node.name) === node) crashes++
+      node.exit('out of memory')
+    }
+    return replicaGroup(node.system, timers(undefined, exit), { disk: node.disk })
+  }).start()
+  const at = (await site.ask('a', 'now')) + 1_000
+  for (const [id, name] of ['$ring', '$exit', '$ring'].entries())
+    await site.ask('a', 'set', { name, at, id: `${id}`, payload: id })
+  for (let round = 0; round < 15; round++) {
+    await site.world.advance(2_000)
+    for (const name of 'abc') if (!site.world.nodes.has(name)) await site.world.during(site.world.boot(name))
+  }
+
+  t.true(crashes <= 4)
+  t.deepEqual(
+    (await site.ask('a', 'rung')).map(([id]) => id),
+    [0, 2],
+  )
+  t.like(await site.ask('a', 'pending'), [{ name: '$exit', failures: 1 }])
+  t.regex(site.logs.join(), /the alarm "\$exit"/)
+})
+
 test('an alarm of the setup needs no request, is set once, and ends with its declaration', async (t) => {
   const site = await siteOf((version) =>
     timers((ctx) => {
-      ctx.alarm('$ring', { afterMs: 5_000, id: 'once' }, 'once')
+      if (version !== '2') ctx.alarm('$ring', { afterMs: 5_000, id: 'once' }, 'once')
+      if (version === '3') ctx.alarm('$ring', { at: ctx.clock.wall() + DAY, id: 'tomorrow' })
       if (version === '1') ctx.alarm('$ring', { cron: '*/10 * * * * *' }, 'each')
     }),
   )
   await site.world.advance(30_000)
   await site.deploy('2')
   const rung = await site.ask('a', 'rung')
-  await site.world.advance(30_000)
+  await site.deploy('3')
+  await site.world.advance(20_000)
 
   t.is(rung.filter(([payload]) => payload === 'once').length, 1)
   t.true(rung.length >= 4)

@@ -38,6 +38,8 @@ interface Queued extends Alarm {
   readonly number: number
   /** Its index in the queue. */
   place: number
+  /** The attempts that were logged before they ran, and the term of the last one. */
+  marked?: { readonly count: number; readonly term: number }
 }
 
 export interface SavedAlarms {
@@ -47,9 +49,20 @@ export interface SavedAlarms {
   /** The signatures of the declarations that have taken effect, by slot. */
   readonly declared: Map<string, string>
   lastNumber: number
+  /** The primaries in a row that have begun to run due alarms without finishing them, and the term of the last one. */
+  starts: { readonly count: number; readonly term: number }
 }
 
+/**
+ * The next step for an alarm that is due. A handler may end its process, and leaves no trace then. So each primary logs its `start`. After
+ * two unfinished ones, it logs a `mark` before each alarm, which finds the one to `hold` back.
+ */
+export type AlarmStep = 'start' | 'mark' | 'hold' | 'run'
+
 const MAX_ERROR_LENGTH = 1_000
+/** A failover may interrupt a harmless alarm too, but hardly twice. */
+const MAX_UNFINISHED = 2
+const HOLD_MS = 600_000
 
 /** Validates the arguments of `ctx.alarm`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function alarmOf(name: string, time: AlarmTime & AnyAlarmOptions, payload: unknown, nowMs: number): Alarm {
@@ -62,6 +75,18 @@ export function declarationOf(alarm: Alarm, time: AlarmTime): Declaration {
   const { atMs, repetition, payload, retry } = alarm
   const fixedMs = 'at' in time ? atMs : null
   return { alarm, signature: JSON.stringify(repetition === null ? fixedMs : [repetition, payload.toBase64(), retry]) }
+}
+
+export function isSchedule(signature: string): boolean {
+  return signature.startsWith('[')
+}
+
+/** @param first the earliest alarm */
+export function stepOf({ starts }: SavedAlarms, { marked }: Queued, term: number): AlarmStep {
+  if (starts.term !== term) return 'start'
+  if (marked?.term === term) return 'run'
+  if (marked !== undefined && marked.count >= MAX_UNFINISHED) return 'hold'
+  return marked !== undefined || starts.count >= MAX_UNFINISHED ? 'mark' : 'run'
 }
 
 export function pendingOf(alarm: Alarm): PendingAlarm<Record<string, (payload: unknown) => unknown>> {
@@ -90,7 +115,7 @@ export class Alarms {
     return this.#root.alarms?.queue.toSorted(compare) ?? []
   }
 
-  set(alarm: Alarm): void {
+  set(alarm: Alarm & Pick<Queued, 'marked'>): void {
     this.cancel(slotOf(alarm))
     const saved = this.#saved
     const queued = { ...alarm, number: ++saved.lastNumber, place: saved.queue.length }
@@ -112,9 +137,26 @@ export class Alarms {
     return true
   }
 
+  start(term: number): void {
+    const saved = this.#saved
+    saved.starts = { count: saved.starts.count + 1, term }
+  }
+
+  mark(term: number): void {
+    const first = this.#saved.queue[0]!
+    first.marked = { count: (first.marked?.count ?? 0) + 1, term }
+  }
+
+  /** Call it after each attempt. */
+  finishIfIdle(nowMs: number): void {
+    const saved = this.#saved
+    if (saved.starts.count > 0 && (saved.queue[0]?.atMs ?? Number.POSITIVE_INFINITY) > nowMs)
+      saved.starts = { count: 0, term: saved.starts.term }
+  }
+
   /** Removes the earliest alarm, or moves it to its next time. Its handler may then replace it. */
   take(nowMs: number): Alarm {
-    const alarm = { ...this.#saved.queue[0]! }
+    const { marked: _, ...alarm } = this.#saved.queue[0]!
     const atMs = alarm.repetition && nextTime(alarm.repetition, nowMs)
     if (atMs === null) this.cancel(slotOf(alarm))
     else this.set({ ...alarm, atMs, failures: 0 })
@@ -124,16 +166,22 @@ export class Alarms {
   /**
    * Records that the earliest alarm has failed.
    *
-   * @param isHandled false if this code lacks its handler, as after a rollback. Such an alarm is never given up
+   * @param cause `unhandled` if this code lacks its handler, as after a rollback. Such an alarm is never given up
    * @returns the number of its failures, and whether it is tried again
    */
-  fail(error: Error, nowMs: number, isHandled: boolean): { readonly failures: number; readonly isRetried: boolean } {
+  fail(
+    error: Error,
+    nowMs: number,
+    cause: 'thrown' | 'unhandled' | 'crashed',
+  ): { readonly failures: number; readonly isRetried: boolean } {
     const alarm = this.take(nowMs)
     const { name, id } = alarm
     const { attempts, minMs, maxMs, onGiveUp } = alarm.retry ?? DEFAULT_RETRY
     const failures = alarm.failures + 1
-    const isRetried = failures < attempts || !isHandled
-    if (isRetried) this.set({ ...alarm, atMs: timeAfter(nowMs, backoffMs(minMs, maxMs, failures - 1)), failures })
+    const isRetried = failures < attempts || cause === 'unhandled'
+    const marked = { count: MAX_UNFINISHED - 1, term: 0 }
+    if (isRetried && cause === 'crashed') this.set({ ...alarm, atMs: nowMs + HOLD_MS, failures, marked })
+    else if (isRetried) this.set({ ...alarm, atMs: timeAfter(nowMs, backoffMs(minMs, maxMs, failures - 1)), failures })
     else if (onGiveUp !== null) {
       const text = String(textsOf(error).message).slice(0, MAX_ERROR_LENGTH)
       const givenUp: GivenUp = { name, id, payload: codec.decode(alarm.payload), error: text }
@@ -145,7 +193,9 @@ export class Alarms {
   /** Lets each declaration take effect once, and ends the schedules that the setup no longer declares. */
   declare(declarations: ReadonlyMap<string, Declaration>): void {
     const { declared, bySlot } = this.#saved
-    for (const slot of [...declared.keys()].filter((one) => !declarations.has(one))) {
+    // A one-time alarm stays declared, so that a rollback and another update do not set it again.
+    for (const [slot, signature] of [...declared]) {
+      if (declarations.has(slot) || !isSchedule(signature)) continue
       declared.delete(slot)
       if (bySlot.get(slot)?.repetition != null) this.cancel(slot)
     }
@@ -157,7 +207,13 @@ export class Alarms {
   }
 
   get #saved(): SavedAlarms {
-    this.#root.alarms ??= { queue: [], bySlot: new Map(), declared: new Map(), lastNumber: 0 }
+    this.#root.alarms ??= {
+      queue: [],
+      bySlot: new Map(),
+      declared: new Map(),
+      lastNumber: 0,
+      starts: { count: 0, term: 0 },
+    }
     return this.#root.alarms
   }
 }

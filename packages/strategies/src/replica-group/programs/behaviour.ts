@@ -27,9 +27,10 @@ export interface Turn {
   readonly alarms: Alarms | null
   /** Gets the published values; null in a query. */
   readonly published: Publication[] | null
+  /** Only in a write whose changes are logged. */
+  readonly root?: { ended?: Set<string> }
 }
 
-/** The defaults of new fields must be the same on all replicas, whenever each one loads. */
 const IN_SETUP: Turn = { wallMs: 0, seedOf: () => 0, alarms: null, published: null }
 const RESERVED: readonly string[] = ['$status', WITH_ID]
 
@@ -69,8 +70,13 @@ export class Behaviour {
     return this.#handlers
   }
 
-  /** Runs the setup. @param stateOf returns the state for the argument of `ctx.state` */
-  setUp(stateOf: (initial: Fields) => object): void {
+  /**
+   * Runs the setup.
+   *
+   * @param stateOf returns the state for the argument of `ctx.state`
+   * @param hasTime false if each replica fills in new fields by itself, as with a log of calls. The time is 0 then
+   */
+  setUp(stateOf: (initial: Fields) => object, hasTime: boolean): void {
     let mayDeclare = true
     const state = <S extends object>(initial: S, options: VersionOptions<S> = {}): S => {
       if (!mayDeclare) throw new InvalidOptionError(this.title, 'ctx.state', 'called once, in the setup', initial)
@@ -82,7 +88,7 @@ export class Behaviour {
     }
     this.declarations = new Map()
     this.outputs = new Map()
-    this.#begin('setup', IN_SETUP)
+    this.#begin('setup', hasTime ? { ...IN_SETUP, wallMs: this.#now() } : IN_SETUP)
     this.#self = this.#definition.replicate(this.#contextWith(state))
     this.#phase = 'idle'
     mayDeclare = false
@@ -187,6 +193,12 @@ export class Behaviour {
     const publish = (value: Publication[1]): void => {
       const published = this.#phase === 'handler' ? this.#turn.published : null
       if (published === null) throw new InvalidStateError(`${title} can publish only in a handler that is no query`)
+      const { root } = this.#turn
+      if (value instanceof Uint8Array && root?.ended?.has(name) === true)
+        throw new InvalidStateError(
+          `${title} has ended permanently; to use it again, publish a last value instead of ending it`,
+        )
+      if (!(value instanceof Uint8Array) && root !== undefined) root.ended = new Set(root.ended).add(name)
       published.push([name, value])
     }
     return {

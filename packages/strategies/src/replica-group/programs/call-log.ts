@@ -35,7 +35,7 @@ export class CallLog {
       for (const field of deleted) delete defaults[field]
       this.state = { ...defaults, ...state }
       return this.state
-    })
+    }, snapshot === null)
   }
 
   apply([name, payload, wallMs]: Call, published: Publication[]): unknown {

@@ -11,7 +11,7 @@ import { applyChanges, type Changes } from '../state/changes.ts'
 import { Containers, Layer } from '../state/containers.ts'
 import { chunksOf, type Flattening, tokensOf, valueOfTokens } from '../state/graph.ts'
 import { Tracker } from '../state/tracker.ts'
-import { Alarms, type SavedAlarms } from './alarms.ts'
+import { Alarms, isSchedule, type SavedAlarms, stepOf } from './alarms.ts'
 import { type Answer, type Behaviour, type Fields, type Message, resultOf, type Turn } from './behaviour.ts'
 import { type ChangeSnapshot, codec, copyOf } from './program.ts'
 import { answerOnce, type Generation, type Identified, WITH_ID } from './request-ids.ts'
@@ -23,6 +23,8 @@ export interface Root {
   readonly declared: Set<string>
   alarms?: SavedAlarms
   requests?: Generation[]
+  /** The outputs that have ended. */
+  ended?: Set<string>
 }
 
 /** A write in the log. @param term that of its entry */
@@ -59,6 +61,7 @@ interface Proposed {
   layer: Layer | null
 }
 
+const CRASHED = 'its handler has ended or blocked two primaries in a row, so the next attempt waits 10 minutes'
 const NO_RESULT: Answer = { result: undefined }
 
 export class ChangeLog {
@@ -75,6 +78,8 @@ export class ChangeLog {
   #layers = 0
   /** The error of the latest `run`. */
   #error: Error | null = null
+  /** The last effect that announces an alarm. That runs only after its commit. */
+  #announcement: Effect | null = null
   /** The argument of `ctx.state`, until the committed state has all its fields. */
   #initial: Fields | null = null
   /** The fields that the state lacks, in a layer above all others. The next write logs them. */
@@ -123,23 +128,37 @@ export class ChangeLog {
     const wallMs = this.#advance(occasion.term, occasion.nowMs)
     const tracker = this.#enter()
     if (this.dueMs > wallMs) return undefined
-    if (this.#isUndeclared) return this.#write(tracker, occasion, wallMs, () => NO_RESULT)
-    const { name } = this.#firstAlarm!
+    if (this.#proposed.some(({ effect }) => effect === this.#announcement)) return undefined
+    const write = (change: (alarms: Alarms, turn: Turn) => void): Effect =>
+      this.#write(tracker, occasion, wallMs, (turn) => {
+        change(turn.alarms!, turn)
+        return NO_RESULT
+      })
+    if (this.#isUndeclared) return write(() => {})
+    const first = this.#firstAlarm!
+    const { name } = first
+    const fail = (error: Error, cause: 'thrown' | 'unhandled' | 'crashed'): Effect =>
+      write((alarms) => {
+        onFailure({ name, error, ...alarms.fail(error, wallMs, cause) })
+        alarms.finishIfIdle(wallMs)
+      })
+    const step = stepOf(this.#root.alarms!, first, occasion.term)
+    if (step === 'hold') return fail(new Error(CRASHED), 'crashed')
+    if (step !== 'run') {
+      this.#announcement = write((alarms) => alarms[step](occasion.term))
+      return this.#announcement
+    }
     try {
       let answer = NO_RESULT
-      const effect = this.#write(tracker, occasion, wallMs, (turn) => {
-        answer = this.#behaviour.call([name, codec.decode(turn.alarms!.take(wallMs).payload)], turn)
-        return NO_RESULT
+      const effect = write((alarms, turn) => {
+        answer = this.#behaviour.call([name, codec.decode(alarms.take(wallMs).payload)], turn)
+        alarms.finishIfIdle(wallMs)
       })
       codec.encode(effect, maxBytes)
       if ('refusal' in answer) onFailure({ name, error: answer.refusal, failures: 1, isRetried: false })
       return effect
     } catch (thrown) {
-      const error = toError(thrown)
-      return this.#write(tracker, occasion, wallMs, (turn) => {
-        onFailure({ name, error, ...turn.alarms!.fail(error, wallMs, this.#behaviour.handlers.has(name)) })
-        return NO_RESULT
-      })
+      return fail(toError(thrown), this.#behaviour.handlers.has(name) ? 'thrown' : 'unhandled')
     }
   }
 
@@ -151,7 +170,7 @@ export class ChangeLog {
     handle: (turn: Turn, root: Root) => Answer,
   ): Effect {
     const root = tracker.root as Root
-    const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [] }
+    const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [], root }
     let answer = NO_RESULT
     const changes = tracker.write(() => {
       if (this.#isUndeclared) turn.alarms.declare(this.#behaviour.declarations)
@@ -175,8 +194,10 @@ export class ChangeLog {
     const { declarations } = this.#behaviour
     const declared = this.#root.alarms?.declared
     if (declared === undefined) return declarations.size > 0
-    if (this.#containers.sizeOf(declared) !== declarations.size) return true
-    return declarations.entries().some(([slot, { signature }]) => this.#containers.get(declared, slot) !== signature)
+    const signatureOf = (slot: unknown): string => this.#containers.get(declared, slot) as string
+    const isDropped = (slot: unknown): boolean => !declarations.has(slot as string) && isSchedule(signatureOf(slot))
+    if (this.#containers.keysOf(declared).some(isDropped)) return true
+    return declarations.entries().some(([slot, { signature }]) => signatureOf(slot) !== signature)
   }
 
   /** Like `run`, for a conversion of the whole state. */
@@ -295,7 +316,7 @@ export class ChangeLog {
       this.#fillInDefaults()
       return (tracker.root as Root).state
     }
-    tracker.read('setup', () => this.#behaviour.setUp(stateOf))
+    tracker.read('setup', () => this.#behaviour.setUp(stateOf, true))
     this.#tracker = tracker
     return tracker
   }
