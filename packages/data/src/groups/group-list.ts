@@ -48,6 +48,10 @@ export class GroupList implements GroupStore {
     return this.#system.extension(localData).holds.size > 0
   }
 
+  get isRehearsal(): boolean {
+    return this.#system.extension(localData).defaults?.rehearsal === true
+  }
+
   /** The names of the groups that have had writes, and were not deleted since. */
   get names(): readonly string[] {
     return [...this.#marks].flatMap(([name, { listed }]) => (listed.length > 0 ? name : []))

@@ -231,7 +231,8 @@ export class Host {
     const problem =
       outdated ?? (status.problem === null ? objection : (conflict ?? fullDisks ?? failure ?? status.problem))
     const isLost = problem === objection && objector?.obstacle === 'lost'
-    this.#replica.isOpen = isOpen && conflict === null && fullDisks === null
+    const isRehearsal = this.#system.extension(groupStore).current?.isRehearsal === true
+    this.#replica.isOpen = isOpen && conflict === null && fullDisks === null && !isRehearsal
     this.#onRoute({
       history,
       conflict,

@@ -19,6 +19,8 @@ export interface GroupMarks {
 export interface GroupStore {
   /** Whether the cluster may have to restore a backup first. */
   readonly isHeld: boolean
+  /** Whether the cluster only tries a backup, and runs no alarm. */
+  readonly isRehearsal: boolean
   /** Call it when the node joins a group. */
   joined(group: string): void
   /** @returns null until the list has been read */
@@ -53,8 +55,7 @@ export function obstacleOf(store: GroupStore, group: string, view: View): Obstac
   if (lineageOf(view).some((id) => marks?.deleted.includes(id))) return 'deleted'
   if (view.hasWrites) return null
   if (store.isHeld) return 'held'
-  if (!isOnDisk(view)) return null
-  if (marks === null) return 'unread'
+  if (marks === null) return isOnDisk(view) ? 'unread' : null
   const isLost = !marks.listed.includes(view.history) && marks.listed.some((id) => !isErased(view, id))
   return isLost ? 'lost' : null
 }

@@ -84,7 +84,7 @@ export class LocalReplica {
   mayAllVote = true
   /** See `mayLogChanges`. */
   mayLogChanges = false
-  /** Whether its history takes writes. An alarm must not fill an empty one that refuses requests. */
+  /** Whether its alarms may run. One must not fill an empty history that refuses requests. */
   isOpen = false
   readonly #ctx: Context<HostMessages>
   readonly #settings: Settings
@@ -414,7 +414,7 @@ export class LocalReplica {
         held.digests = new Digests(member.machine, program, this.#ctx.clock)
         this.#guard?.started(id, member, held.digests)
       },
-      mayApply: () => this.#guard?.mayApply() ?? true,
+      applyLimit: () => this.#guard?.applyLimit() ?? Number.POSITIVE_INFINITY,
       applied: (entry, outcome, stateBytes) => {
         held.digests!.applied(entry, outcome, stateBytes)
         const checksum = started.member!.machine.checksumAt(entry.index) ?? 0

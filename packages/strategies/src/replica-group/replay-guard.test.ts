@@ -72,6 +72,15 @@ test('a write that ends its process is held back, and runs once the code is fixe
   t.is(await site.ask('a', 'query'), 1_001)
 })
 
+test('a process that ends right after its first write is not held back', async (t) => {
+  const site = await siteOf((amount) => amount)
+  for (let sum = 1; sum <= 5; sum++) {
+    t.is(await site.ask('a', 'write', 1), sum)
+    for (const name of 'abc') site.world.crash(name)
+    await site.world.during(Promise.all([...'abc'].map((name) => site.world.boot(name))))
+  }
+})
+
 test('a group with full disks answers queries, refuses writes with the cause, and continues with room (R18)', async (t) => {
   const site = await siteOf((text) => text.length)
   const { world } = site

@@ -41,11 +41,12 @@ interface Run {
   readonly core: RaftCore
   readonly digests: Digests
   readonly wake: () => void
+  readonly signal: AbortSignal
   /** The replay ends with this entry. */
   readonly lastIndex: number
   /** The results of an earlier run, until the replay has passed them. */
   expected: Results | null
-  /** `counting`: the raised count is being saved. `replaying`: a crash would count now. */
+  /** `counting`: the count is being saved. `replaying`: a crash would count now. */
   phase: 'waiting' | 'counting' | 'replaying' | 'done'
   /** The running sum of the hashes at each entry from `first` on. */
   sums: number[]
@@ -104,15 +105,17 @@ export class ReplayGuard {
     )
   }
 
-  started(id: string, { core, wake }: RunningMember, digests: Digests): void {
+  started(id: string, { core, wake, signal }: RunningMember, digests: Digests): void {
     if (id !== this.#saved.id) this.#saved = { id, crashes: 0, results: null }
     const { applied, lastIndex, last } = core.log
     const hasOperations = core.log.from(applied + 1, Infinity)?.some(({ data }) => data.length > 0) === true
+    if (!hasOperations) this.#saved = { ...this.#saved, crashes: 0 }
     const phase = hasOperations ? 'waiting' : 'done'
     this.#run = {
       core,
       digests,
       wake,
+      signal,
       lastIndex,
       expected: this.#saved.results,
       phase,
@@ -122,28 +125,43 @@ export class ReplayGuard {
     }
   }
 
-  mayApply(): boolean {
+  /** The last entry that the member may apply. No later write is answered while a crash would count. */
+  applyLimit(): number {
     const run = this.#run!
-    if (run.phase !== 'waiting') return run.phase !== 'counting'
+    if (run.phase === 'waiting') this.#count(run, this.#saved.crashes + 1, 'replaying')
+    if (run.phase === 'counting') return 0
+    return run.phase === 'done' ? Number.POSITIVE_INFINITY : run.lastIndex
+  }
+
+  #count(run: Run, crashes: number, next: Run['phase']): void {
     run.phase = 'counting'
-    this.#save({ ...this.#saved, crashes: this.#saved.crashes + 1 }, () => {
-      run.phase = 'replaying'
-      run.wake()
+    this.#save({ ...this.#saved, crashes }, () => {
+      run.phase = next
+      if (!run.signal.aborted) run.wake()
     })
-    return false
   }
 
   /** @param hash that of the entry's result @throws {ReplayError} */
   applied(entry: EntryId, hash: number): void {
     const run = this.#run!
     // A snapshot has replaced the entries before this one.
-    if (entry.index !== run.first + run.sums.length) [run.first, run.sums] = [entry.index - 1, [0]]
+    if (entry.index !== run.first + run.sums.length) {
+      run.first = entry.index - 1
+      run.sums = [0]
+    }
     run.sums.push((run.sums.at(-1)! + hash) | 0)
     run.last = entry
-    if (run.expected !== null) return void this.#compare(run, run.expected)
+    if (run.expected !== null) this.#compare(run, run.expected)
+    if (run.phase === 'replaying' && entry.index >= run.lastIndex) this.#finish(run)
     // A short log is covered early, and a long one by the ticks.
     const { after = 0, index = 0 } = this.#saved.results ?? {}
-    if (hash !== 0 && entry.index - index > index - after) this.#saveResults(run)
+    const hasDoubled = entry.index - index > index - after
+    if (hash !== 0 && hasDoubled) this.#saveResults(run)
+  }
+
+  #finish(run: Run): void {
+    this.#saved = { ...this.#saved, crashes: 0 }
+    this.#count(run, 0, 'done')
   }
 
   #compare(run: Run, { after, index, term, sum, state }: Results): void {
@@ -165,25 +183,26 @@ export class ReplayGuard {
     const run = this.#run
     if (run === null) return
     const { applied, committed } = run.core.log
-    const isDone = applied >= run.lastIndex
-    if (run.phase === 'replaying' && (isDone || applied >= committed || !isRunning)) {
-      run.phase = isDone ? 'done' : 'waiting'
-      if (isDone) this.#saved = { ...this.#saved, crashes: 0 }
-      this.#save(this.#saved)
-    }
-    if (isRunning && run.expected === null && this.#ctx.clock.now() - this.#savedMs >= SAVE_MS) this.#saveResults(run)
+    const isPaused = applied >= committed || !isRunning
+    // A snapshot may have ended the replay.
+    if (run.phase === 'replaying' && applied >= run.lastIndex) this.#finish(run)
+    else if (run.phase === 'replaying' && isPaused) this.#count(run, this.#saved.crashes, 'waiting')
+    if (isRunning && this.#ctx.clock.now() - this.#savedMs >= SAVE_MS) this.#saveResults(run)
   }
 
   #saveResults(run: Run): void {
+    if (run.expected !== null || run.phase !== 'done' || this.#saves > 0) return
     const after = run.core.snapshot.index
-    if (after > run.first && after < run.first + run.sums.length)
-      [run.first, run.sums] = [after, run.sums.slice(after - run.first)]
+    if (after > run.first && after < run.first + run.sums.length) {
+      run.sums = run.sums.slice(after - run.first)
+      run.first = after
+    }
     const { last, first, sums, digests } = run
     const before = this.#saved.results
     const results = { index: last.index, term: last.term, after: first, sum: (sums.at(-1)! - sums[0]!) | 0 }
     const state = digests.lastState
     const isNew = results.sum !== (before?.sum ?? 0) || state?.index !== before?.state?.index
-    if (!isNew || sums.length === 1 || this.#saves > 0 || run.phase !== 'done') return
+    if (!isNew || sums.length === 1) return
     this.#saved = { ...this.#saved, results: { ...results, state } }
     this.#savedMs = this.#ctx.clock.now()
     this.#save(this.#saved)

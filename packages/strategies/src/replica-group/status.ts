@@ -86,14 +86,15 @@ export function conflictOf(reports: readonly Report[], settings: Settings): stri
 }
 
 /** Describes full disks that leave too few replicas for a write. */
-export function fullDisksOf(reports: readonly Report[], { name }: Settings): string | null {
+export function fullDisksOf(reports: readonly Report[], { name, acknowledgements }: Settings): string | null {
   const { view } = reports[0]!
   const voters = reports.filter(({ id }) => view?.members.some((member) => member.id === id && member.isVoter))
   const full = voters.filter(({ isFull }) => isFull)
   if (full.length === 0) return null
   const quorum = (view!.members.filter(({ isVoter }) => isVoter).length >> 1) + 1
   const isPrimaryEnough = view!.terms.acks === 0 && primaryOf(view, reports)?.isFull !== true
-  if (isPrimaryEnough || voters.length - full.length >= quorum) return null
+  const backups = voters.length - full.length - 1
+  if (isPrimaryEnough || (backups + 1 >= quorum && backups >= acknowledgements(backups))) return null
   return `replica group "${name}" takes no writes, because the disk of ${namesOf(full)} is full; free some space, or enlarge it`
 }
 

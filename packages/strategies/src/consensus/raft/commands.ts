@@ -224,13 +224,13 @@ export class Commands {
     })
   }
 
-  /** Proposes the work of a runner that is due, or schedules a turn for it. Call it after each turn. */
-  runDue(nowMs: number): void {
+  /** Proposes the work of a runner that is due, or schedules a turn for it. Call it after each turn. @param untilMs the end of that */
+  runDue(nowMs: number, untilMs: number): void {
     const { runner } = this.#machine
     if (runner === undefined || this.#core.role !== 'leader') return
     const { idleMs } = runner
     if (idleMs === Number.POSITIVE_INFINITY) return
-    if (idleMs <= 0) this.#proposeDue(runner)
+    if (idleMs <= 0) this.#proposeDue(runner, untilMs)
     // A proposal leads to further turns. Work that has to wait is tried again after a heartbeat.
     const waitMs = idleMs > 0 ? Math.min(idleMs, DUE_CHECK_MS) : this.#heartbeatMs
     if (this.#dueAtMs > nowMs && this.#dueAtMs <= nowMs + waitMs + 1) return
@@ -238,7 +238,7 @@ export class Commands {
     this.#ctx.timer('due').after(waitMs, '$turn')
   }
 
-  #proposeDue(runner: Runner): void {
+  #proposeDue(runner: Runner, untilMs: number): void {
     const { term, log } = this.#core
     if (this.#host?.isOpen() !== true || !this.#acknowledgements.isPossible) return
     if (!this.#isRunnerReady(runner) || !runner.isActive) return
@@ -248,6 +248,7 @@ export class Commands {
       if ('dropped' in this.#core.propose(this.#codec.encode([PLAIN, effect] satisfies Command).slice())) return
       runner.proposed(effect)
       this.#member.wake()
+      if (this.#ctx.clock.now() >= untilMs) return
     }
   }
 

@@ -336,7 +336,7 @@ export class Member {
     this.queries.answerApplied()
     this.#recent?.check()
     this.commands.release()
-    this.commands.runDue(nowMs)
+    this.commands.runDue(nowMs, nowMs + TURN_MS)
     if (this.#core.log.hasArchive) this.#catchUp?.serve()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)

@@ -190,7 +190,7 @@ export function raft(
 }
 
 /** A part of this package that runs a member on its own node. */
-export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy' | 'mayApply'>> {
+export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone' | 'mayBeOldCopy' | 'applyLimit'>> {
   readonly rule: AcknowledgementRule
   /** The size of the largest message. An effect has not passed one, unlike the operation of a client. */
   readonly messageBytes: number
@@ -213,7 +213,7 @@ export interface MemberHost extends Required<Pick<RaftCoreOptions, 'mayLeadAlone
 /** The state of a member, which its host may read but not change. It is valid until `signal` is aborted. */
 export interface RunningMember extends Pick<MemberParts, 'core' | 'machine' | 'recent'> {
   readonly signal: AbortSignal
-  /** Lets it ask `mayApply` again. */
+  /** Lets it ask `applyLimit` again. */
   readonly wake: () => void
 }
 
@@ -254,7 +254,7 @@ export function raftMember(
     commitsAlone: host.rule.commitsAlone,
     mayLeadAlone: host.mayLeadAlone,
     mayBeOldCopy: host.mayBeOldCopy,
-    mayApply: host.mayApply,
+    applyLimit: host.applyLimit,
   }
   const clients = new Map<string, Ref<LeaderListener>>()
   const tornWait = new TornWait()

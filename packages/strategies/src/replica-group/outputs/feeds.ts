@@ -10,8 +10,8 @@ export type End = 'complete' | Failure
 /** A value in its encoding, or the end of an output. */
 export type Publication = readonly [output: string, value: Uint8Array | End]
 
-/** A place in an output: the number of values before it, and the term of the last one. The term reveals a write that a failover has lost. */
-export type Cursor = readonly [count: number, term: number]
+/** A place in an output: the number of values before it, and the term and the time of the last one. The term reveals a write that a failover has lost. */
+export type Cursor = readonly [count: number, term: number, wallMs: number]
 
 export type SavedFeed = readonly [output: string, first: Cursor, values: readonly Value[], end: End | null]
 
@@ -25,6 +25,7 @@ export interface FeedBatch {
 
 interface Value {
   readonly term: number
+  readonly wallMs: number
   readonly bytes: Uint8Array
 }
 
@@ -37,16 +38,22 @@ const BATCH_BYTES = 128 * 1024
 export class Feeds {
   /** Called after each change. */
   readonly listeners: Set<() => void> = new Set()
+  /** The time of the actor. */
+  readonly now: () => number
   #feeds = new Map<string, Feed>()
 
+  constructor(now: () => number) {
+    this.now = now
+  }
+
   of(output: string): Feed {
-    return this.#feeds.getOrInsertComputed(output, () => new Feed([0, 0]))
+    return this.#feeds.getOrInsertComputed(output, () => new Feed([0, 0, 0]))
   }
 
   /** @param term that of the write; null if it was a call, whose values are only counted, because each replica makes its own */
-  add(publications: readonly Publication[], term: number | null): void {
+  add(publications: readonly Publication[], term: number | null, wallMs: number): void {
     if (publications.length === 0) return
-    for (const [output, value] of publications) this.of(output).add(value, term)
+    for (const [output, value] of publications) this.of(output).add(value, term, wallMs)
     for (const listener of this.listeners) listener()
   }
 
@@ -63,7 +70,7 @@ export class Feeds {
     this.#feeds = new Map()
     for (const [output, first, values, end] of saved) {
       const feed = new Feed(first)
-      for (const { bytes, term } of values) feed.add(bytes, term)
+      for (const { bytes, term, wallMs } of values) feed.add(bytes, term, wallMs)
       feed.end = end
       this.#feeds.set(output, feed)
     }
@@ -84,19 +91,19 @@ class Feed {
     this.#first = first
   }
 
-  add(value: Publication[1], term: number | null): void {
+  add(value: Publication[1], term: number | null, wallMs: number): void {
     if (this.end !== null) return
     if (!(value instanceof Uint8Array)) {
       this.end = value
       return
     }
-    this.last = [this.last[0] + 1, term ?? 0]
+    this.last = [this.last[0] + 1, term ?? 0, wallMs]
     if (term === null) {
       this.#first = this.last
       return
     }
     // A view would keep the whole entry in memory.
-    this.#values.set(this.last[0], { term, bytes: new Uint8Array(value) })
+    this.#values.set(this.last[0], { term, wallMs, bytes: new Uint8Array(value) })
     this.#bytes += value.length + VALUE_BYTES
     while (this.#bytes > KEPT_BYTES) this.#dropFirst()
   }
@@ -107,9 +114,16 @@ class Feed {
     this.#values.delete(this.#first[0])
   }
 
-  /** The place of a new subscriber. */
+  /** The place before the values for a replay. */
   start(replay: number): Cursor {
     return this.end === null ? this.#cursorAt(Math.max(this.#first[0], this.last[0] - replay)) : this.last
+  }
+
+  /** The first batch of a subscriber. @param sinceMs when it has subscribed, which may be long before it has reached a primary */
+  begin(replay: number, sinceMs: number): FeedBatch {
+    let cursor = this.start(replay)
+    while (cursor[0] > this.#first[0] && cursor[2] > sinceMs) cursor = this.#cursorAt(cursor[0] - 1)
+    return { lost: cursor[2] > sinceMs ? null : 0, values: [], cursor, end: null }
   }
 
   valuesAfter([count]: Cursor): readonly Value[] {
@@ -134,6 +148,8 @@ class Feed {
   }
 
   #cursorAt(count: number): Cursor {
-    return count === this.#first[0] ? this.#first : [count, this.#values.get(count)!.term]
+    if (count === this.#first[0]) return this.#first
+    const { term, wallMs } = this.#values.get(count)!
+    return [count, term, wallMs]
   }
 }

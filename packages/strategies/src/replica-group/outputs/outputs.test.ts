@@ -81,6 +81,20 @@ test('a subscriber that was cut off gets what it has missed, or the size of the 
   )
 })
 
+test('a subscriber gets the values since its subscription, although it reaches the primary later (R15)', async (t) => {
+  const site = await siteOf()
+  await site.ask('a', 'bid', 1)
+  site.isolate('d')
+  await site.world.advance(10_000)
+  const { seen } = watch(site, 'd')
+  await site.world.advance(100)
+  await site.ask('a', 'bid', 2)
+  site.world.network.heal()
+  await site.world.advance(10_000)
+
+  t.deepEqual(seen, [2])
+})
+
 test('a subscriber learns of a gap after a lost write, and after a deletion (R15)', async (t) => {
   const site = await siteOf({ strategy: new Asynchronous() })
   const [primary, ...others] = await site.roles()

@@ -7,9 +7,8 @@ import type { Cursor, FeedBatch } from './feeds.ts'
 export interface Poll {
   readonly history: string
   readonly output: string
-  /** Null to begin with the latest `replay` values. */
-  readonly cursor: Cursor | null
-  readonly replay: number
+  /** A new subscriber begins with the latest `replay` values, or those of the last `ageMs`. */
+  readonly from: Cursor | { readonly replay: number; readonly ageMs: number }
 }
 
 /** A poll without new values is answered after this time. */
@@ -40,14 +39,15 @@ export class Polls {
   }
 
   /** @returns null unless this node is the primary of that history */
-  answer({ history, output, cursor, replay }: Poll): FeedBatch | Deferred<FeedBatch> | null {
+  answer({ history, output, from }: Poll): FeedBatch | Deferred<FeedBatch> | null {
     const { leading, view } = this.#replica
     const feeds = leading && this.#program.feedsOf?.(leading.member.machine.userMachine)
     if (feeds == null || view?.history !== history) return null
+    if ('replay' in from) return feeds.of(output).begin(from.replay, feeds.now() - from.ageMs)
     const { term } = leading!.member.core
-    const read = (): FeedBatch => feeds.of(output).read(cursor ?? feeds.of(output).start(replay), term)
+    const read = (): FeedBatch => feeds.of(output).read(from, term)
     const first = read()
-    if (cursor === null || hasNews(first)) return first
+    if (hasNews(first)) return first
 
     const reply = this.#ctx.reply<FeedBatch>()
     const answer = (batch: FeedBatch = first): void => {

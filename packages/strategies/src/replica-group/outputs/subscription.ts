@@ -5,7 +5,7 @@ import { errorOf } from '../../consensus/raft/failure.ts'
 import { codec } from '../programs/program.ts'
 import type { Route } from '../route.ts'
 import type { Cursor, FeedBatch } from './feeds.ts'
-import { POLL_MS } from './polls.ts'
+import { POLL_MS, type Poll } from './polls.ts'
 
 export interface SubscriptionMessages {
   /** The subscription of an output may end its hold on requests. With `isOverdue`, it must. */
@@ -92,13 +92,17 @@ export class Subscription {
   #start(): void {
     const ctx = this.#ctx
     const run = { position: null as Position | null, mayHaveMissed: false }
+    const startedMs = ctx.clock.now()
     this.#run = run
     this.#isHolding = true
     ctx.task(async () => {
       while (this.#run === run && !ctx.signal.aborted) {
         const { history } = this.#routeNow()
         const cursor = run.position?.history === history ? run.position.cursor : null
-        const batch = await this.#next(cursor, run.position === null ? this.#replay : 0)
+        // The values of another history follow a gap, and need no replay.
+        const start =
+          run.position === null ? { replay: this.#replay, ageMs: ctx.clock.now() - startedMs } : { replay: 0, ageMs: 0 }
+        const batch = await this.#next(cursor ?? start)
         if (this.#run !== run) return
         if (batch === null) await ctx.sleep(RETRY_MS)
         else {
@@ -118,13 +122,13 @@ export class Subscription {
   }
 
   /** @returns null if no primary has answered */
-  async #next(cursor: Cursor | null, replay: number): Promise<FeedBatch | null> {
+  async #next(from: Poll['from']): Promise<FeedBatch | null> {
     const { history, primary } = this.#routeNow()
     if (history === null || primary === null) return null
     this.#poll = new AbortController()
     const { signal } = this.#poll
     try {
-      const poll = { history, output: this.#output, cursor, replay }
+      const poll = { history, output: this.#output, from }
       return await primary.ask('$poll', poll, { timeoutMs: TIMEOUT_MS, signal })
     } catch (error) {
       if (!signal.aborted) logRetry(this.#ctx, error, { what: `cannot read the output "${this.#output}"` })

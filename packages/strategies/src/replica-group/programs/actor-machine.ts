@@ -59,7 +59,7 @@ function wrap(name: string, payload: unknown, id?: string): Message {
 
 /** A replicated actor as a state machine. Its log holds calls until an entry says that all replicas can read changes. */
 class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unknown>, Runner {
-  readonly feeds = new Feeds()
+  readonly feeds = new Feeds(() => this.#time.now())
   readonly #versions: Versions
   readonly #behaviour: Behaviour
   readonly #group: string
@@ -115,7 +115,7 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
   #applyEffect(format: ChangeLog, effect: Effect): unknown {
     const [term, wallMs, , , , published] = effect
     this.#time.reached(wallMs)
-    if (published !== undefined) this.feeds.add(published, term)
+    if (published !== undefined) this.feeds.add(published, term, wallMs)
     return format.apply(effect)
   }
 
@@ -125,7 +125,7 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
       return format.apply(call, published)
     } finally {
       this.#time.reached(format.wallMs)
-      this.feeds.add(published, null)
+      this.feeds.add(published, null, format.wallMs)
     }
   }
 

@@ -29,7 +29,9 @@ export interface Alarm {
 
 /** An alarm that a setup sets. @param signature changes when the code asks for another time */
 export interface Declaration {
+  /** Its time counts from the setup. */
   readonly alarm: Alarm
+  readonly afterMs: number | null
   readonly signature: string
 }
 
@@ -59,6 +61,7 @@ export interface SavedAlarms {
  */
 export type AlarmStep = 'start' | 'mark' | 'hold' | 'run'
 
+const SCHEDULE = 'cron '
 const MAX_ERROR_LENGTH = 1_000
 /** A failover may interrupt a harmless alarm too, but hardly twice. */
 const MAX_UNFINISHED = 2
@@ -73,12 +76,19 @@ export function alarmOf(name: string, time: AlarmTime & AnyAlarmOptions, payload
 
 export function declarationOf(alarm: Alarm, time: AlarmTime): Declaration {
   const { atMs, repetition, payload, retry } = alarm
-  const fixedMs = 'at' in time ? atMs : null
-  return { alarm, signature: JSON.stringify(repetition === null ? fixedMs : [repetition, payload.toBase64(), retry]) }
+  const afterMs = 'afterMs' in time ? time.afterMs : null
+  if (repetition === null) return { alarm, afterMs, signature: afterMs === null ? `at ${atMs}` : 'after' }
+  return { alarm, afterMs, signature: SCHEDULE + JSON.stringify([repetition, payload.toBase64(), retry]) }
 }
 
 export function isSchedule(signature: string): boolean {
-  return signature.startsWith('[')
+  return signature.startsWith(SCHEDULE)
+}
+
+/** The time of a declaration that takes effect now. A backup may have run its setup long ago. */
+function timeOf({ alarm, afterMs }: Declaration, nowMs: number): number {
+  if (alarm.repetition !== null) return nextTime(alarm.repetition, nowMs) ?? alarm.atMs
+  return afterMs === null ? alarm.atMs : timeAfter(nowMs, afterMs)
 }
 
 /** @param first the earliest alarm */
@@ -179,6 +189,7 @@ export class Alarms {
     const { attempts, minMs, maxMs, onGiveUp } = alarm.retry ?? DEFAULT_RETRY
     const failures = alarm.failures + 1
     const isRetried = failures < attempts || cause === 'unhandled'
+    // One more crash holds it back again.
     const marked = { count: MAX_UNFINISHED - 1, term: 0 }
     if (isRetried && cause === 'crashed') this.set({ ...alarm, atMs: nowMs + HOLD_MS, failures, marked })
     else if (isRetried) this.set({ ...alarm, atMs: timeAfter(nowMs, backoffMs(minMs, maxMs, failures - 1)), failures })
@@ -190,8 +201,12 @@ export class Alarms {
     return { failures, isRetried }
   }
 
-  /** Lets each declaration take effect once, and ends the schedules that the setup no longer declares. */
-  declare(declarations: ReadonlyMap<string, Declaration>): void {
+  /**
+   * Lets each declaration take effect once, and ends the schedules that the setup no longer declares.
+   *
+   * @param nowMs null in a group without writes, whose alarms count from the setup
+   */
+  declare(declarations: ReadonlyMap<string, Declaration>, nowMs: number | null): void {
     const { declared, bySlot } = this.#saved
     // A one-time alarm stays declared, so that a rollback and another update do not set it again.
     for (const [slot, signature] of [...declared]) {
@@ -199,10 +214,11 @@ export class Alarms {
       declared.delete(slot)
       if (bySlot.get(slot)?.repetition != null) this.cancel(slot)
     }
-    for (const [slot, { alarm, signature }] of declarations) {
+    for (const [slot, declaration] of declarations) {
+      const { alarm, signature } = declaration
       if (declared.get(slot) === signature) continue
       declared.set(slot, signature)
-      this.set(alarm)
+      this.set(nowMs === null ? alarm : { ...alarm, atMs: timeOf(declaration, nowMs) })
     }
   }
 

@@ -34,6 +34,7 @@ export interface Turn {
 const IN_SETUP: Turn = { wallMs: 0, seedOf: () => 0, alarms: null, published: null }
 const RESERVED: readonly string[] = ['$status', WITH_ID]
 
+const NEEDS_ALL = 'needs all replicas, so update and start their nodes first'
 const SYNCHRONOUS = 'synchronous; do I/O in the actor that asks the group, and send the result in the payload'
 
 /** The setup and the handlers of a replicated actor on one replica, with their context. */
@@ -181,7 +182,7 @@ export class Behaviour {
   #alarms(call: string): Alarms {
     if (this.#phase !== 'handler') throw new InvalidStateError(`${this.title}: call ${call} in a handler`)
     if (this.#turn.alarms !== null) return this.#turn.alarms
-    throw new InvalidStateError(`${this.title}: ${call} needs all replicas, so update and start their nodes first`)
+    throw new InvalidStateError(`${this.title}: ${call} ${NEEDS_ALL}`)
   }
 
   #output(name: string, { replay = 0, onObservers }: OutputOptions): Publisher<unknown> {
@@ -198,7 +199,10 @@ export class Behaviour {
         throw new InvalidStateError(
           `${title} has ended permanently; to use it again, publish a last value instead of ending it`,
         )
-      if (!(value instanceof Uint8Array) && root !== undefined) root.ended = new Set(root.ended).add(name)
+      if (!(value instanceof Uint8Array)) {
+        if (root === undefined) throw new InvalidStateError(`the end of ${title} ${NEEDS_ALL}`)
+        root.ended = new Set(root.ended).add(name)
+      }
       published.push([name, value])
     }
     return {

@@ -14,7 +14,7 @@ import { Tracker } from '../state/tracker.ts'
 import { Alarms, isSchedule, type SavedAlarms, stepOf } from './alarms.ts'
 import { type Answer, type Behaviour, type Fields, type Message, resultOf, type Turn } from './behaviour.ts'
 import { type ChangeSnapshot, codec, copyOf } from './program.ts'
-import { answerOnce, type Generation, type Identified, WITH_ID } from './request-ids.ts'
+import { answerOnce, expireIds, type Generation, type Identified, WITH_ID } from './request-ids.ts'
 
 /** All that changes can reach. */
 export interface Root {
@@ -145,7 +145,9 @@ export class ChangeLog {
     const step = stepOf(this.#root.alarms!, first, occasion.term)
     if (step === 'hold') return fail(new Error(CRASHED), 'crashed')
     if (step !== 'run') {
-      this.#announcement = write((alarms) => alarms[step](occasion.term))
+      this.#announcement = write((alarms) =>
+        step === 'start' ? alarms.start(occasion.term) : alarms.mark(occasion.term),
+      )
       return this.#announcement
     }
     try {
@@ -173,7 +175,8 @@ export class ChangeLog {
     const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [], root }
     let answer = NO_RESULT
     const changes = tracker.write(() => {
-      if (this.#isUndeclared) turn.alarms.declare(this.#behaviour.declarations)
+      if (this.#isUndeclared) turn.alarms.declare(this.#behaviour.declarations, this.wallMs > 0 ? wallMs : null)
+      if (this.#root.requests !== undefined) expireIds(root.requests!, wallMs)
       answer = handle(turn, root)
     })
     const all = [this.#defaults?.changes ?? null, changes].filter((one) => one !== null)

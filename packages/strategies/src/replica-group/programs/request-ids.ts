@@ -33,7 +33,6 @@ export function answerOnce(
 ): Answer {
   root.requests ??= []
   const generations = root.requests
-  while (generations.length > 0 && generations[0]!.sinceMs + GENERATION_MS + KEPT_MS <= nowMs) generations.shift()
   const fingerprint = new ValueHash(Number.POSITIVE_INFINITY).of(message)
   const first = generations.find(({ outcomes }) => outcomes.has(id))?.outcomes.get(id)
   if (first !== undefined) return repeated(codec.decode(Uint8Array.fromBase64(first)) as Kept, fingerprint)
@@ -45,6 +44,11 @@ export function answerOnce(
     generations.push({ sinceMs: nowMs, outcomes: new Map() })
   generations.at(-1)!.outcomes.set(id, codec.encode(kept).toBase64())
   return answer
+}
+
+/** Call it within each write. */
+export function expireIds(generations: Generation[], nowMs: number): void {
+  while (generations.length > 0 && generations[0]!.sinceMs + GENERATION_MS + KEPT_MS <= nowMs) generations.shift()
 }
 
 function repeated([first, result, failure]: Kept, fingerprint: number): Answer {

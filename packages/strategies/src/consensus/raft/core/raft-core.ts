@@ -70,8 +70,8 @@ export interface RaftCoreOptions {
   readonly mayLeadAlone?: (last: EntryId) => boolean
   /** While this holds, its vote briefly counts only if all voters agree, because one of them may have later entries. Default: never. */
   readonly mayBeOldCopy?: () => boolean
-  /** Asked before committed entries are handed out. After false, the host calls `ready` again when it is ready. Default: always. */
-  readonly mayApply?: () => boolean
+  /** The last entry that may be applied now. Asked while committed entries wait. Default: any. */
+  readonly applyLimit?: () => number
   /** The same object at each start of the member in one process. Default: a new one. */
   readonly tornWait?: TornWait
   /** The links to the other members. Default: all are fast. */
@@ -537,8 +537,8 @@ class Effects {
     const { pipelinesWrites, syncsChanges = false } = this.#options
     const change = syncsChanges ? this.#log.changeAfter(Math.max(this.#durableCommit, this.#log.applying)) : null
     const persist = this.#persist(hard, change !== null && this.#commitSync === null)
-    const isHeld = this.#log.committed > this.#log.applying && this.#options.mayApply?.() === false
-    const committed = isHeld ? NONE : this.#log.takeCommitted(!pipelinesWrites, (change ?? Infinity) - 1)
+    const limit = this.#log.committed > this.#log.applying ? this.#options.applyLimit?.() : undefined
+    const committed = this.#log.takeCommitted(!pipelinesWrites, Math.min((change ?? Infinity) - 1, limit ?? Infinity))
     const reads = this.#takeReads()
     const isRoleNew = role !== this.#role || leader !== this.#leader
     const messages = this.#now.length + this.#promises.length
