@@ -25,11 +25,14 @@ interface Member extends ListRef {
   readonly isReady: () => boolean
   /** The status as this process sees it now. */
   readonly view: () => ReplicaGroupStatus
-  /** The ids that its present replica has applied. */
-  readonly applied: Set<number>
+  /** The runs that its present replica has applied. */
+  readonly applied: Set<string>
   /** The last value that its subscriber has got; null before the first one, and after a gap. */
   published: Seen | null
 }
+
+/** Names one run of a write. A deposed primary may run it too, at another time, and that run is undone. */
+const runOf = (id: number, wallMs: number): string => `${id} ${wallMs}`
 
 const HEAL_MS = 40_000
 
@@ -48,9 +51,10 @@ export class GroupList {
   readonly #groups = new Map<string, Member>()
   readonly #operators = new WeakMap<SimulatedNode, ReplicaGroups>()
   readonly #answers: ListAnswers
-  readonly #acknowledged: number[] = []
-  /** The nodes that have applied each id. */
-  readonly #appliedOn = new Map<number, Set<string>>()
+  /** The ids, by their acknowledged runs. */
+  readonly #acknowledged = new Map<string, number>()
+  /** The nodes that have applied each run. */
+  readonly #appliedOn = new Map<string, { readonly id: number; readonly nodes: Set<string> }>()
   /** By node: whether its process has started without its earlier data, and is not ready yet. */
   readonly #lacksData = new Map<string, () => boolean>()
   /** Whether two nodes have lacked their data at the same time. No strategy promises anything then. */
@@ -71,7 +75,7 @@ export class GroupList {
   async join(node: SimulatedNode): Promise<void> {
     const { name, system, disk, incarnation, mistake } = node
     const files = this.#terms.hasGroupDisks ? disk.list().catch(() => null) : []
-    const applied = new Set<number>()
+    const applied = new Set<string>()
     const code = this.#codeOn(node, applied)
     const list = joinList(system, code)
     const part = [...system.extension(statusParts)].find(({ kind }) => kind === 'replicas')!
@@ -118,7 +122,8 @@ export class GroupList {
       if (primary !== null && !holders.includes(name)) member.applied.clear()
       if (primary !== name) continue
       this.primary = name
-      this.backups = holders.filter((node) => node !== name)
+      // The status shows the id of a replica whose node it does not know.
+      this.backups = NODES.filter((node) => node !== name && holders.includes(node))
     }
   }
 
@@ -127,7 +132,7 @@ export class GroupList {
     return this.#groups.get(node)!.ref.ask('write', id)
   }
 
-  #codeOn(node: SimulatedNode, applied: Set<number>): ListCode {
+  #codeOn(node: SimulatedNode, applied: Set<string>): ListCode {
     const { name, disk } = node
     const { groupCode, groupStrategy, hasGroupDisks, backupReaders, isLarge } = this.#terms
     const release = releaseOf(this.#terms, node.version)
@@ -141,9 +146,9 @@ export class GroupList {
         ...(hasGroupDisks && { disk }),
         ...(backupReaders.includes(name) && { reads: 'any' }),
       },
-      onApply: (id, version) => {
-        applied.add(id)
-        this.#appliedOn.getOrInsert(id, new Set()).add(name)
+      onApply: ({ id, wallMs }, version) => {
+        applied.add(runOf(id, wallMs))
+        this.#appliedOn.getOrInsert(runOf(id, wallMs), { id, nodes: new Set() }).nodes.add(name)
         if (version > (release.versions.version ?? 1))
           this.#violate('group-runs-older-code', `${name} has applied ${id} under version ${version}`)
       },
@@ -184,7 +189,7 @@ export class GroupList {
     const seen = await (id === null ? ref.ask('query', 'end') : ref.ask('write', id))
     if (id !== null && seen.last !== id)
       this.#violate('group-answers-other-write', `${id} got the result of ${seen.last}`)
-    if (id !== null) this.#acknowledged.push(id)
+    if (id !== null) this.#acknowledged.set(runOf(id, seen.lastMs), id)
     this.#answers.add(ref, seen, floors)
     return seen
   }
@@ -284,7 +289,7 @@ export class GroupList {
   /** Even after the loss of a majority, an acknowledged write is lost only with all replicas that had it (R7). */
   #auditSurvivors(ids: readonly number[]): void {
     for (const [name, { applied }] of this.#groups) {
-      const erased = this.#acknowledged.filter((id) => applied.has(id) && !ids.includes(id))
+      const erased = [...this.#acknowledged].flatMap(([run, id]) => (applied.has(run) && !ids.includes(id) ? id : []))
       if (erased.length === 0 || this.#failed.has(name)) continue
       this.#violate('replica-with-data-outvoted', `${name} still runs, and lost the acknowledged writes ${erased}`)
     }
@@ -305,8 +310,8 @@ export class GroupList {
 
   /** An asynchronous group may lose only the writes that had not reached its backups. */
   #auditReplicated(ids: readonly number[]): void {
-    const lost = [...this.#appliedOn].find(([id, nodes]) => nodes.size >= 3 && !ids.includes(id))
-    if (lost !== undefined) this.#violate('group-loses-replicated-write', `${[...lost[1]]} had ${lost[0]}`)
+    const lost = this.#appliedOn.values().find(({ id, nodes }) => nodes.size >= 3 && !ids.includes(id))
+    if (lost !== undefined) this.#violate('group-loses-replicated-write', `${[...lost.nodes]} had ${lost.id}`)
   }
 
   /** @returns null once each node sees three current replicas, in as many zones as possible, at the right version; otherwise what they see */

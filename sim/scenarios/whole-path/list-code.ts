@@ -24,6 +24,8 @@ import { MESSAGE_BYTES, type Terms } from './terms.ts'
 export interface Seen {
   readonly first: number | null
   readonly last: number | null
+  /** The time of the last entry. */
+  readonly lastMs: number
   readonly length: number
   /** The sum of all amounts. */
   readonly sum: number
@@ -74,7 +76,7 @@ export interface ListCode {
   /** The fee under a version of the group. */
   readonly feeAt: (version: number) => number
   /** Called for each write that this process runs: for an actor, only on the primary. */
-  readonly onApply: (id: number, version: number) => void
+  readonly onApply: (entry: Entry, version: number) => void
 }
 
 export interface ListRef {
@@ -218,13 +220,13 @@ function machineVersionsOf({ versions }: ListCode): VersionOptions<unknown> & { 
 
 function append(code: ListCode, state: State, entry: Entry, version: number): Seen {
   state.entries.push({ ...entry, amount: (entry.amount + code.feeAt(version)) * unitOf(version) })
-  code.onApply(entry.id, version)
+  code.onApply(entry, version)
   return seenIn(state, 'end', version)
 }
 
 function seenIn(state: State, part: Part, version: number): Seen {
   const entries = scaled(state.entries, 1, unitOf(version))
-  const ends = { first: entries[0]?.id ?? null, last: entries.at(-1)?.id ?? null }
+  const ends = { first: entries[0]?.id ?? null, last: entries.at(-1)?.id ?? null, lastMs: entries.at(-1)?.wallMs ?? 0 }
   return { ...ends, length: entries.length, sum: sumOf(entries), version, ...(part === 'all' && { entries }) }
 }
 
