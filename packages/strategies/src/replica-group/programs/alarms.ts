@@ -35,7 +35,7 @@ export interface Declaration {
   readonly signature: string
 }
 
-interface Queued extends Alarm {
+export interface Queued extends Alarm {
   /** Orders alarms with the same time. */
   readonly number: number
   /** Its index in the queue. */
@@ -55,17 +55,11 @@ export interface SavedAlarms {
   starts: { readonly count: number; readonly term: number }
 }
 
-/**
- * The next step for an alarm that is due. A handler may end its process, and leaves no trace then. So each primary logs its `start`. After
- * two unfinished ones, it logs a `mark` before each alarm, which finds the one to `hold` back.
- */
-export type AlarmStep = 'start' | 'mark' | 'hold' | 'run'
-
 const SCHEDULE = 'cron '
 const MAX_ERROR_LENGTH = 1_000
 /** A failover may interrupt a harmless alarm too, but hardly twice. */
-const MAX_UNFINISHED = 2
-const HOLD_MS = 600_000
+export const MAX_UNFINISHED = 2
+export const HOLD_MINUTES = 10
 
 /** Validates the arguments of `ctx.alarm`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function alarmOf(name: string, time: AlarmTime & AnyAlarmOptions, payload: unknown, nowMs: number): Alarm {
@@ -89,14 +83,6 @@ export function isSchedule(signature: string): boolean {
 function timeOf({ alarm, afterMs }: Declaration, nowMs: number): number {
   if (alarm.repetition !== null) return nextTime(alarm.repetition, nowMs) ?? alarm.atMs
   return afterMs === null ? alarm.atMs : timeAfter(nowMs, afterMs)
-}
-
-/** @param first the earliest alarm */
-export function stepOf({ starts }: SavedAlarms, { marked }: Queued, term: number): AlarmStep {
-  if (starts.term !== term) return 'start'
-  if (marked?.term === term) return 'run'
-  if (marked !== undefined && marked.count >= MAX_UNFINISHED) return 'hold'
-  return marked !== undefined || starts.count >= MAX_UNFINISHED ? 'mark' : 'run'
 }
 
 export function pendingOf(alarm: Alarm): PendingAlarm<Record<string, (payload: unknown) => unknown>> {
@@ -191,7 +177,7 @@ export class Alarms {
     const isRetried = failures < attempts || cause === 'unhandled'
     // One more crash holds it back again.
     const marked = { count: MAX_UNFINISHED - 1, term: 0 }
-    if (isRetried && cause === 'crashed') this.set({ ...alarm, atMs: nowMs + HOLD_MS, failures, marked })
+    if (isRetried && cause === 'crashed') this.set({ ...alarm, atMs: nowMs + HOLD_MINUTES * 60_000, failures, marked })
     else if (isRetried) this.set({ ...alarm, atMs: timeAfter(nowMs, backoffMs(minMs, maxMs, failures - 1)), failures })
     else if (onGiveUp !== null) {
       const text = String(textsOf(error).message).slice(0, MAX_ERROR_LENGTH)

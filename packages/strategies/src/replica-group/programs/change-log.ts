@@ -11,9 +11,10 @@ import { applyChanges, type Changes } from '../state/changes.ts'
 import { Containers, Layer } from '../state/containers.ts'
 import { chunksOf, type Flattening, tokensOf, valueOfTokens } from '../state/graph.ts'
 import { Tracker } from '../state/tracker.ts'
-import { Alarms, isSchedule, type SavedAlarms, stepOf } from './alarms.ts'
+import { Alarms, type SavedAlarms } from './alarms.ts'
 import { type Answer, type Behaviour, type Fields, type Message, resultOf, type Turn } from './behaviour.ts'
-import { type ChangeSnapshot, codec, copyOf } from './program.ts'
+import { DueAlarms, type FailedAlarm } from './due-alarms.ts'
+import { type ChangeSnapshot, copyOf } from './program.ts'
 import { answerOnce, expireIds, type Generation, type Identified, WITH_ID } from './request-ids.ts'
 
 /** All that changes can reach. */
@@ -44,14 +45,6 @@ export interface Occasion {
   readonly seedOf: () => number
 }
 
-/** An alarm whose handler has thrown, or has called `ctx.replyError`. */
-export interface FailedAlarm {
-  readonly name: string
-  readonly error: Error
-  readonly failures: number
-  readonly isRetried: boolean
-}
-
 /** An effect that this replica has proposed, and has not applied yet. */
 interface Proposed {
   readonly effect: Effect
@@ -61,7 +54,6 @@ interface Proposed {
   layer: Layer | null
 }
 
-const CRASHED = 'its handler has ended or blocked two primaries in a row, so the next attempt waits 10 minutes'
 const NO_RESULT: Answer = { result: undefined }
 
 export class ChangeLog {
@@ -70,6 +62,7 @@ export class ChangeLog {
   readonly #behaviour: Behaviour
   readonly #root: Root
   readonly #containers = new Containers()
+  readonly #due: DueAlarms<Effect>
   readonly #flattening: Flattening = { itemsOf: (array) => this.#containers.itemsOf(array) }
   /** Null until the setup has run on this state. */
   #tracker: Tracker | null = null
@@ -78,8 +71,6 @@ export class ChangeLog {
   #layers = 0
   /** The error of the latest `run`. */
   #error: Error | null = null
-  /** The last effect that announces an alarm. That runs only after its commit. */
-  #announcement: Effect | null = null
   /** The argument of `ctx.state`, until the committed state has all its fields. */
   #initial: Fields | null = null
   /** The fields that the state lacks, in a layer above all others. The next write logs them. */
@@ -88,6 +79,7 @@ export class ChangeLog {
   constructor(behaviour: Behaviour, root: Root, wallMs: number) {
     this.#behaviour = behaviour
     this.#root = root
+    this.#due = new DueAlarms(behaviour, root, this.#containers)
     this.wallMs = wallMs
     this.#enter()
   }
@@ -116,52 +108,20 @@ export class ChangeLog {
 
   /** The time at which `runAlarm` has work. It may be outdated while entries are proposed. */
   get dueMs(): number {
-    const { declarations } = this.#behaviour
-    // A group without writes stays empty until an alarm is due, so that it can give way to one that has data.
-    if (this.#isUndeclared)
-      return this.wallMs > 0 ? 0 : Math.min(...declarations.values().map(({ alarm }) => alarm.atMs))
-    return this.#firstAlarm?.atMs ?? Number.POSITIVE_INFINITY
+    return this.#due.atMs(this.wallMs > 0)
   }
 
   /** Like `run`, for the earliest alarm. @param maxBytes the limit of the effect @returns undefined if none is due */
   runAlarm(occasion: Occasion, maxBytes: number, onFailure: (failed: FailedAlarm) => void): Effect | undefined {
     const wallMs = this.#advance(occasion.term, occasion.nowMs)
     const tracker = this.#enter()
-    if (this.dueMs > wallMs) return undefined
-    if (this.#proposed.some(({ effect }) => effect === this.#announcement)) return undefined
+    if (this.dueMs > wallMs || this.#proposed.some(({ effect }) => effect === this.#due.announcement)) return undefined
     const write = (change: (alarms: Alarms, turn: Turn) => void): Effect =>
       this.#write(tracker, occasion, wallMs, (turn) => {
         change(turn.alarms!, turn)
         return NO_RESULT
       })
-    if (this.#isUndeclared) return write(() => {})
-    const first = this.#firstAlarm!
-    const { name } = first
-    const fail = (error: Error, cause: 'thrown' | 'unhandled' | 'crashed'): Effect =>
-      write((alarms) => {
-        onFailure({ name, error, ...alarms.fail(error, wallMs, cause) })
-        alarms.finishIfIdle(wallMs)
-      })
-    const step = stepOf(this.#root.alarms!, first, occasion.term)
-    if (step === 'hold') return fail(new Error(CRASHED), 'crashed')
-    if (step !== 'run') {
-      this.#announcement = write((alarms) =>
-        step === 'start' ? alarms.start(occasion.term) : alarms.mark(occasion.term),
-      )
-      return this.#announcement
-    }
-    try {
-      let answer = NO_RESULT
-      const effect = write((alarms, turn) => {
-        answer = this.#behaviour.call([name, codec.decode(alarms.take(wallMs).payload)], turn)
-        alarms.finishIfIdle(wallMs)
-      })
-      codec.encode(effect, maxBytes)
-      if ('refusal' in answer) onFailure({ name, error: answer.refusal, failures: 1, isRetried: false })
-      return effect
-    } catch (thrown) {
-      return fail(toError(thrown), this.#behaviour.handlers.has(name) ? 'thrown' : 'unhandled')
-    }
+    return this.#due.step({ term: occasion.term, wallMs, maxBytes, write, onFailure })
   }
 
   /** @throws what `handle` throws */
@@ -175,7 +135,7 @@ export class ChangeLog {
     const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [], root }
     let answer = NO_RESULT
     const changes = tracker.write(() => {
-      if (this.#isUndeclared) turn.alarms.declare(this.#behaviour.declarations, this.wallMs > 0 ? wallMs : null)
+      if (this.#due.isUndeclared) turn.alarms.declare(this.#behaviour.declarations, this.wallMs > 0 ? wallMs : null)
       if (this.#root.requests !== undefined) expireIds(root.requests!, wallMs)
       answer = handle(turn, root)
     })
@@ -185,22 +145,6 @@ export class ChangeLog {
     const failure = this.#error === null ? undefined : failureOf(this.#error)
     if (turn.published.length > 0) return [term, wallMs, all, result, failure, turn.published]
     return failure === undefined ? [term, wallMs, all, result] : [term, wallMs, all, result, failure]
-  }
-
-  get #firstAlarm(): SavedAlarms['queue'][number] | undefined {
-    const queue = this.#root.alarms?.queue
-    return queue && (this.#containers.at(queue, 0) as (typeof queue)[number] | undefined)
-  }
-
-  /** Whether the setup declares other alarms than those that have taken effect. */
-  get #isUndeclared(): boolean {
-    const { declarations } = this.#behaviour
-    const declared = this.#root.alarms?.declared
-    if (declared === undefined) return declarations.size > 0
-    const signatureOf = (slot: unknown): string => this.#containers.get(declared, slot) as string
-    const isDropped = (slot: unknown): boolean => !declarations.has(slot as string) && isSchedule(signatureOf(slot))
-    if (this.#containers.keysOf(declared).some(isDropped)) return true
-    return declarations.entries().some(([slot, { signature }]) => signatureOf(slot) !== signature)
   }
 
   /** Like `run`, for a conversion of the whole state. */
