@@ -16,6 +16,7 @@ const run = commandRunner<Commands>()
 const consoles = new Map()
 
 const built = buildProgram(fileURLToPath(new URL('group-node.ts', import.meta.url)))
+const previous = built.then(({ released }) => released(RELEASE))
 test.after.always(async () => (await built).remove())
 
 async function started(t, names, env) {
@@ -76,8 +77,8 @@ function deployer(t, { processes: [a, b] }) {
 test.serial(
   'an actor of the previous release is rolled back, updated and killed, and loses no write (R9)',
   async (t) => {
-    const { NEW, released } = await built
-    const [old, updated] = [await released(RELEASE), NEW].map((env) => ({ ...env, GROUP_CODE: 'actor' }))
+    const { NEW } = await built
+    const [old, updated] = [await previous, NEW].map((env) => ({ ...env, GROUP_CODE: 'actor' }))
     const cluster = await started(t, ['a', 'b', 'c'], old)
     const [a, b, c] = cluster.processes
     const deploy = deployer(t, cluster)
@@ -93,8 +94,8 @@ test.serial(
 )
 
 test.serial('a group of the previous release is updated, operated and rolled back, and loses no write', async (t) => {
-  const { NEW, released } = await built
-  const OLD = await released(RELEASE)
+  const { NEW } = await built
+  const OLD = await previous
   const cluster = await started(t, ['a', 'b', 'c', 'd'], OLD)
   const [a, b, c, d] = cluster.processes
   const file = join(cluster.folder, 'table.backup')
