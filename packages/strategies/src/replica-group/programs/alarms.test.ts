@@ -116,7 +116,7 @@ test('an alarm that ends its process is held back, and the other alarms fire (R1
     for (const name of 'abc') if (!site.world.nodes.has(name)) await site.world.during(site.world.boot(name))
   }
 
-  t.true(crashes <= 4)
+  t.true(crashes <= 6)
   t.deepEqual(
     (await site.ask('a', 'rung')).map(([id]) => id),
     [0, 2],

@@ -57,8 +57,8 @@ export interface SavedAlarms {
 
 const SCHEDULE = 'cron '
 const MAX_ERROR_LENGTH = 1_000
-/** A failover may interrupt a harmless alarm too, but hardly twice. */
-export const MAX_UNFINISHED = 2
+/** A harmless alarm may be marked twice in vain, when a recovery meets a rolling update. */
+export const MAX_MARKS = 4
 export const HOLD_MINUTES = 10
 
 /** Validates the arguments of `ctx.alarm`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
@@ -176,7 +176,7 @@ export class Alarms {
     const failures = alarm.failures + 1
     const isRetried = failures < attempts || cause === 'unhandled'
     // One more crash holds it back again.
-    const marked = { count: MAX_UNFINISHED - 1, term: 0 }
+    const marked = { count: MAX_MARKS - 1, term: 0 }
     if (isRetried && cause === 'crashed') this.set({ ...alarm, atMs: nowMs + HOLD_MINUTES * 60_000, failures, marked })
     else if (isRetried) this.set({ ...alarm, atMs: timeAfter(nowMs, backoffMs(minMs, maxMs, failures - 1)), failures })
     else if (onGiveUp !== null) {

@@ -6,7 +6,7 @@
  */
 import { toError } from '@troupe/core/internal'
 import type { Containers } from '../state/containers.ts'
-import { type Alarms, HOLD_MINUTES, isSchedule, MAX_UNFINISHED, type Queued, type SavedAlarms } from './alarms.ts'
+import { type Alarms, HOLD_MINUTES, isSchedule, MAX_MARKS, type Queued, type SavedAlarms } from './alarms.ts'
 import type { Behaviour, Turn } from './behaviour.ts'
 import { codec } from './program.ts'
 
@@ -29,7 +29,8 @@ interface Step<E> {
   onFailure(failed: FailedAlarm): void
 }
 
-const CRASHED = `its handler has ended or blocked two primaries in a row, so the next attempt waits ${HOLD_MINUTES} minutes`
+const MAX_STARTS = 2
+const CRASHED = `its handler has ended or blocked ${MAX_MARKS} primaries in a row, so the next attempt waits ${HOLD_MINUTES} minutes`
 
 /** It reads the alarms without a tracker, because each turn of the primary asks for their time. */
 export class DueAlarms<E> {
@@ -69,9 +70,9 @@ export class DueAlarms<E> {
     const { starts } = this.#root.alarms!
     const { marked } = this.#first!
     if (starts.term !== term) return this.#announce(write((alarms) => alarms.start(term)))
-    const isSuspect = marked !== undefined || starts.count >= MAX_UNFINISHED
+    const isSuspect = marked !== undefined || starts.count >= MAX_STARTS
     if (!isSuspect || marked?.term === term) return this.#run(step)
-    if ((marked?.count ?? 0) >= MAX_UNFINISHED) return this.#fail(step, new Error(CRASHED), 'crashed')
+    if ((marked?.count ?? 0) >= MAX_MARKS) return this.#fail(step, new Error(CRASHED), 'crashed')
     return this.#announce(write((alarms) => alarms.mark(term)))
   }
 
