@@ -49,8 +49,9 @@ export const state: Bench = {
     const [size, writes] = quick ? [BATCH, 100] : [LARGE, WRITES]
     await using system = await createSystem({ name: 'a', log: false })
     const small = await filled(system, SMALL)
-    const plainBytes = (await heapOf(() => plainState(size))).bytes
     const { value: large, bytes } = await heapOf(() => filled(system, size))
+    // The group stays alive meanwhile, so no freed memory is subtracted.
+    const plainBytes = (await heapOf(() => plainState(size))).bytes
     const samples: Record<string, number[]> = {}
     for (const name of WRITE_NAMES) {
       const cpuUs = { small: [] as number[], large: [] as number[] }
@@ -62,12 +63,14 @@ export const state: Bench = {
           )
       samples[`${name}: CPU µs, small state`] = cpuUs.small
       samples[`${name}: large over small`] = cpuUs.large.map((us, round) => us / cpuUs.small[round]!)
-      samples[`${name}: the same over all rounds, with their snapshots`] = [
-        Math.sumPrecise(cpuUs.large) / Math.sumPrecise(cpuUs.small),
-      ]
+      samples[`${name}: the same over all rounds, with their snapshots`] = [sumOf(cpuUs.large) / sumOf(cpuUs.small)]
     }
     return samplesReport({ ...samples, 'heap, of that of plain objects': [bytes / plainBytes] })
   },
+}
+
+function sumOf(list: readonly number[]): number {
+  return list.reduce((sum, one) => sum + one, 0)
 }
 
 function accountOf(id: number): Account {

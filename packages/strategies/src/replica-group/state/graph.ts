@@ -41,6 +41,7 @@ export interface Flattening {
 export function flatten(root: unknown, add: (token: unknown) => void, how: Flattening = {}): void {
   const numbers = new Map<object, number>()
   const containers: object[] = []
+  const kinds: Kind[] = []
   const tokenOf = (value: unknown, key: unknown): unknown => {
     if (typeof value === 'number') return Object.is(value, -0) ? [MINUS_ZERO] : value
     if (value === null || (typeof value !== 'object' && typeof value !== 'function' && typeof value !== 'symbol'))
@@ -54,23 +55,30 @@ export function flatten(root: unknown, add: (token: unknown) => void, how: Flatt
     numbers.set(value as object, numbers.size)
     if (kind === LEAF) return [LEAF, copyOfLeaf(value as object)]
     containers.push(value as object)
+    kinds.push(kind)
     return NEW_TOKENS[kind]
   }
   add(tokenOf(root, undefined))
-  for (const container of containers) {
-    if (Array.isArray(container) || kindOf(container) === SET) {
+  const addField = (value: unknown, key: unknown): void => {
+    add(tokenOf(key, undefined))
+    add(tokenOf(value, key))
+  }
+  for (const [i, container] of containers.entries()) {
+    const kind = kinds[i]
+    if (kind === ARRAY || kind === SET) {
       const items = Array.isArray(container)
         ? (how.itemsOf?.(container) ?? container)
         : [...(container as Set<unknown>)]
       add(items.length)
       for (const item of items) add(tokenOf(item, undefined))
-      continue
-    }
-    const entries = kindOf(container) === MAP ? [...(container as Map<unknown, unknown>)] : Object.entries(container)
-    add(2 * entries.length)
-    for (const [key, value] of entries) {
-      add(tokenOf(key, undefined))
-      add(tokenOf(value, key))
+    } else if (kind === MAP) {
+      const map = container as Map<unknown, unknown>
+      add(2 * map.size)
+      map.forEach(addField)
+    } else {
+      const keys = Object.keys(container)
+      add(2 * keys.length)
+      for (const key of keys) addField((container as Record<string, unknown>)[key], key)
     }
   }
 }
