@@ -2,11 +2,12 @@
  * Reads and changes the objects of a state, so that a change costs no more than its size, and can be undone exactly.
  *
  * - A deleted key could not return to its place in the order. So a tentative delete only hides the key, behind a `Shadow`.
+ * - Undoing a new key leaves a gap in a map, and makes an object slow and large. So a draft adds its keys to a `Shadow` too.
  * - `Array#shift` moves all items of a long array. So such an array keeps unused slots at its front.
  */
 import { setField } from './graph.ts'
 
-/** The tentative keys of an object, a map or a set from which one was deleted. */
+/** The tentative keys of an object, a map or a set. */
 interface Shadow {
   /** Keys that are deleted, but still in the container. */
   readonly hidden: Set<unknown>
@@ -24,6 +25,12 @@ export class Layer {
   isShadowed = false
   /** The maps and sets that an undo restores as a whole. */
   saved: Set<object> | null = null
+  /** Whether it is certain to be undone. */
+  readonly isDraft: boolean
+
+  constructor(isDraft = false) {
+    this.isDraft = isDraft
+  }
 }
 
 /** A shorter array moves its items faster than it would find its front. */
@@ -82,7 +89,7 @@ export class Containers {
   }
 
   set(keyed: object, key: unknown, value: unknown): void {
-    const shadow = this.#shadowOf(keyed)
+    const shadow = this.#shadowOf(keyed) ?? this.#shadowForNewKey(keyed, key)
     const isAdded = shadow !== undefined && (shadow.hidden.has(key) || !has(keyed, key))
     const target = isAdded ? shadow.added : keyed
     if (this.layer !== null) {
@@ -112,6 +119,12 @@ export class Containers {
 
   #shadowOf(keyed: object): Shadow | undefined {
     return this.#shadows.size === 0 ? undefined : this.#shadows.get(keyed)
+  }
+
+  #shadowForNewKey(keyed: object, key: unknown): Shadow | undefined {
+    const { layer } = this
+    const isNeeded = layer?.isDraft === true && layer.saved?.has(keyed) !== true && !has(keyed, key)
+    return isNeeded ? this.#castShadow(keyed, layer) : undefined
   }
 
   #castShadow(keyed: object, layer: Layer): Shadow {

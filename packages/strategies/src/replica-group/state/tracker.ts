@@ -77,7 +77,7 @@ export class Tracker {
   /** @returns the changes, or null without any. The state is as before, also if `call` throws */
   write(call: () => void): Changes | null {
     const { containers } = this
-    const layer = new Layer()
+    const layer = new Layer(true)
     const route = new Route(this.#root)
     const tokens: unknown[] = []
     this.#begin('write')
