@@ -111,9 +111,15 @@ async function deployed(
   use: (columns: readonly Column[]) => Promise<void>,
 ): Promise<void> {
   const code = await bundle('path/process-main.ts')
-  const plans = [{ name: 'troupe', program: own, code }, ...others.map((name) => ({ name, program: name, code }))]
-  if (extra.before !== undefined)
-    plans.push({ name: 'before', program: own, code: await bundle('path/process-main.ts', extra.before) })
+  const plans: { name: string; program: Program; code: typeof code }[] = [
+    { name: 'troupe', program: own, code },
+    ...others.map((name) => ({ name, program: name, code })),
+  ]
+  if (extra.before !== undefined) {
+    const earlier = await bundle('path/process-main.ts', extra.before)
+    plans.push({ name: 'before', program: own, code: earlier })
+    for (const setup of others.filter(isSetup)) plans.push({ name: `${setup} before`, program: setup, code: earlier })
+  }
   const columns = plans.map((plan) => ({ ...plan, deployment: new Deployment() }))
   try {
     for (const { deployment, code, program } of columns)
@@ -125,7 +131,11 @@ async function deployed(
   }
 }
 
-/** Measures the columns in turns, and divides the first by each peer. A further setup is divided by the first and by each peer. */
+function isSetup(name: string): boolean {
+  return SETUPS.some((setup) => setup === name)
+}
+
+/** Measures the columns in turns, and divides the first by each peer. A further setup is divided by the first, by each peer, and by itself before. */
 async function compare(
   row: string,
   load: Load,
@@ -140,14 +150,15 @@ async function compare(
   const of = (column: Column, figure: keyof Sample): number[] => samples.get(column)!.map((sample) => sample[figure])
   const own = columns[0]!
   const figures = { [`${row}: CPU µs`]: of(own, 'cpuUs'), [`${row}: per second`]: of(own, 'perSecond') }
-  const setups = columns.filter(({ name }) => SETUPS.some((setup) => setup === name))
-  const peers = columns.slice(1).filter((column) => !setups.includes(column))
+  const setups = columns.filter(({ name }) => isSetup(name))
+  const earlier = (setup: Column): Column[] => columns.filter(({ name }) => name === `${setup.name} before`)
+  const peers = columns.slice(1).filter((column) => ![...setups, ...setups.flatMap(earlier)].includes(column))
   for (const other of peers) {
     figures[`${row}: CPU time, of ${other.name}`] = ratiosOf(of(own, 'cpuUs'), of(other, 'cpuUs'))
     figures[`${row}: rate, of ${other.name}`] = ratiosOf(of(own, 'perSecond'), of(other, 'perSecond'))
   }
   for (const setup of setups)
-    for (const other of [own, ...peers])
+    for (const other of [own, ...peers, ...earlier(setup)])
       figures[`${row}: CPU time of ${setup.name}, of ${other.name}`] = ratiosOf(of(setup, 'cpuUs'), of(other, 'cpuUs'))
   return figures
 }
