@@ -10,8 +10,8 @@ import type { RunningMember } from '../../consensus/raft/raft.ts'
 import { type Command, ONCE } from '../../consensus/raft/sessions.ts'
 import type { LocalReplica } from '../local-replica.ts'
 import type { Settings } from '../options.ts'
-import { codec } from '../programs/program.ts'
 import type { HostMessages } from '../roster.ts'
+import { codec } from '../state/copies.ts'
 import type { DigestBatch, Digests, StateDigest } from './digests.ts'
 
 /** The digests of a backup. */

@@ -5,10 +5,12 @@
  * object that was in two places. So the entry has the primary's state. If that is too large, it has the small fields, and each replica
  * makes of the others what a snapshot of format 1 would.
  */
+
+import { copyOf } from '../state/copies.ts'
 import { chunksOf, tokensOf, valueOfChunks, valueOfTokens } from '../state/graph.ts'
 import type { Fields } from './behaviour.ts'
 import type { Root } from './change-log.ts'
-import { type CallSnapshot, copyOf } from './program.ts'
+import type { CallSnapshot } from './program.ts'
 
 export interface Activation {
   /** An object with all fields of the state, or some. */

@@ -14,7 +14,7 @@ import {
   slotOf,
   timeAfter,
 } from '../../time/alarms.ts'
-import { codec } from './program.ts'
+import { codec } from '../state/copies.ts'
 
 export interface Alarm {
   readonly name: string

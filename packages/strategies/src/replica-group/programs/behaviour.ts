@@ -5,9 +5,10 @@ import { failureOf } from '../../consensus/raft/failure.ts'
 import { type AlarmTime, type AnyAlarmOptions, slotOf } from '../../time/alarms.ts'
 import { InvalidStateError } from '../errors.ts'
 import type { Publication } from '../outputs/feeds.ts'
+import { codec, copyOf } from '../state/copies.ts'
 import { DICTIONARY, kindOf, OBJECT, tokensOf, valueOfTokens } from '../state/graph.ts'
+import type { Tracker } from '../state/tracker.ts'
 import { type Alarm, type Alarms, alarmOf, type Declaration, declarationOf, pendingOf } from './alarms.ts'
-import { codec, copyOf } from './program.ts'
 import type { AnyContext, Replicated } from './replicated.ts'
 import { WITH_ID } from './request-ids.ts'
 import { VERSION_CHECKS, type VersionOptions } from './versions.ts'
@@ -27,6 +28,8 @@ export interface Turn {
   readonly alarms: Alarms | null
   /** Gets the published values; null in a query. */
   readonly published: Publication[] | null
+  /** Copies the result faster than through the proxies of a tracked state. */
+  readonly tracker?: Pick<Tracker, 'copyResult'>
   /** Only in a write whose changes are logged. */
   readonly root?: { ended?: Set<string> }
 }
@@ -106,7 +109,8 @@ export class Behaviour {
       result.catch(() => {})
       throw new InvalidOptionError(this.title, name, SYNCHRONOUS, result)
     }
-    return this.#refusal === null ? { result: copyOf(result) } : { refusal: this.#refusal }
+    if (this.#refusal !== null) return { refusal: this.#refusal }
+    return { result: turn.tracker === undefined ? copyOf(result) : turn.tracker.copyResult(result) }
   }
 
   /** @throws {InvalidOptionError} */

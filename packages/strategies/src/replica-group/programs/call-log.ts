@@ -1,9 +1,10 @@
 // Format 1 of a replicated actor, which 0.5.0 has: the log holds calls, and each replica runs them. It must give the results of 0.5.0.
 import { hash32 } from '@troupe/core'
 import type { Publication } from '../outputs/feeds.ts'
+import { copyOf } from '../state/copies.ts'
 import { chunksOf } from '../state/graph.ts'
 import { type Behaviour, type Fields, type Message, resultOf } from './behaviour.ts'
-import { type CallSnapshot, copyOf } from './program.ts'
+import type { CallSnapshot } from './program.ts'
 
 /** A write in the log. */
 export type Call = readonly [name: string, payload: unknown, wallMs: number]

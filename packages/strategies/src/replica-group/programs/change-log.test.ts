@@ -4,8 +4,8 @@ import test from 'ava'
 import { RUNNER } from '../../consensus/raft/runner.ts'
 import { query, replicated } from '../../replication/index.ts'
 import { describeState, initialState, write } from '../../testing/generated-writes.ts'
+import { codec } from '../state/copies.ts'
 import { actorProgram } from './actor-machine.ts'
-import { codec } from './program.ts'
 
 const clock = { now: () => 0, wall: () => 1 }
 const stored = (value) => codec.decode(codec.encode(value).slice())
@@ -52,6 +52,20 @@ const generated = (ctx) => {
     describe: query(() => describeState(state)),
   }
 }
+
+test('a long array in a new field is logged whole, although the same write has changed its front', (t) => {
+  const setup = (ctx) => {
+    const state = ctx.state(isUpdated ? { queue: Array.from({ length: 2_000 }, (_, i) => i) } : {})
+    return { add: () => state.queue.unshift(-1), ends: query(() => [state.queue.length, state.queue[1]]) }
+  }
+  let isUpdated = false
+  const { primary, backup, ask } = pair(setup)
+  isUpdated = true
+  primary.restore(stored(primary.snapshot()))
+  ask('add')
+
+  for (const machine of [primary, backup]) t.deepEqual(machine.query(['ends']), [2_001, 0])
+})
 
 test('generated writes give the answers and the state of a plain object, ahead of the commit and through lost terms (R9)', (t) => {
   const first = Number(process.env.TROUPE_FIRST_SEED ?? 1)

@@ -9,12 +9,13 @@ import { errorOf, type Failure, failureOf } from '../../consensus/raft/failure.t
 import type { Publication } from '../outputs/feeds.ts'
 import { applyChanges, type Changes } from '../state/changes.ts'
 import { Containers, Layer } from '../state/containers.ts'
+import { copyOf } from '../state/copies.ts'
 import { chunksOf, type Flattening, tokensOf, valueOfTokens } from '../state/graph.ts'
 import { Tracker } from '../state/tracker.ts'
 import { Alarms, type SavedAlarms } from './alarms.ts'
 import { type Answer, type Behaviour, type Fields, type Message, resultOf, type Turn } from './behaviour.ts'
 import { DueAlarms, type FailedAlarm } from './due-alarms.ts'
-import { type ChangeSnapshot, copyOf } from './program.ts'
+import type { ChangeSnapshot } from './program.ts'
 import { answerOnce, expireIds, type Generation, type Identified, WITH_ID } from './request-ids.ts'
 
 /** All that changes can reach. */
@@ -132,7 +133,7 @@ export class ChangeLog {
     handle: (turn: Turn, root: Root) => Answer,
   ): Effect {
     const root = tracker.root as Root
-    const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [], root }
+    const turn = { wallMs, seedOf, alarms: new Alarms(root), published: [], root, tracker }
     let answer = NO_RESULT
     const changes = tracker.write(() => {
       if (this.#due.isUndeclared) turn.alarms.declare(this.#behaviour.declarations, this.wallMs > 0 ? wallMs : null)
@@ -192,7 +193,7 @@ export class ChangeLog {
     this.#rewind()
     const tracker = this.#enter()
     this.#behaviour.checkQuery(message[0])
-    const turn = { wallMs, seedOf, alarms: new Alarms(tracker.root as Root), published: null }
+    const turn = { wallMs, seedOf, alarms: new Alarms(tracker.root as Root), published: null, tracker }
     return resultOf(tracker.read('query', () => this.#behaviour.call(message, turn)))
   }
 
@@ -280,7 +281,9 @@ export class ChangeLog {
         if (!Object.hasOwn(root.state, field)) root.state[field] = value
       }
     })
-    if (changes !== null) this.#defaults = { changes, layer: this.#applyTentatively([changes]) }
+    // Trees become part of the state, but these are still to be logged.
+    if (changes !== null)
+      this.#defaults = { changes, layer: this.#applyTentatively([changes[2] ? (copyOf(changes) as Changes) : changes]) }
     else if (this.#layers === 0) this.#initial = null
   }
 

@@ -6,9 +6,9 @@
  */
 import { toError } from '@troupe/core/internal'
 import type { Containers } from '../state/containers.ts'
+import { codec } from '../state/copies.ts'
 import { type Alarms, HOLD_MINUTES, isSchedule, MAX_MARKS, type Queued, type SavedAlarms } from './alarms.ts'
 import type { Behaviour, Turn } from './behaviour.ts'
-import { codec } from './program.ts'
 
 /** An alarm whose handler has thrown, or has called `ctx.replyError`. */
 export interface FailedAlarm {

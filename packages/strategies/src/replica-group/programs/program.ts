@@ -1,4 +1,3 @@
-import { DataCodec } from '@troupe/core/internal'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import type { Feeds, SavedFeed } from '../outputs/feeds.ts'
 
@@ -59,53 +58,4 @@ export function isActorSnapshot(snapshot: unknown): snapshot is ActorSnapshot {
   const { state, deleted, wallMs, seed, format, chunks } = Object(snapshot) as Partial<CallSnapshot & ChangeSnapshot>
   const isOfCalls = typeof state === 'object' && Array.isArray(deleted) && typeof seed === 'number'
   return typeof wallMs === 'number' && (isOfCalls || (typeof format === 'number' && Array.isArray(chunks)))
-}
-
-export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
-
-/**
- * A result may be a part of the state. Without a copy, later writes would change it while it waits for backups, and a local caller
- * could change the state.
- */
-export function copyOf(result: unknown): unknown {
-  if (typeof result !== 'object' || result === null) return result
-  const copy = plainCopy(result, { objects: MAX_PLAIN_OBJECTS })
-  return copy === NOT_PLAIN ? codec.decode(codec.encode(result).slice()) : copy
-}
-
-const NOT_PLAIN = Symbol('not plain')
-/** The codec copies values with more objects or levels, so that it alone enforces its limits. */
-const MAX_PLAIN_OBJECTS = 1_000
-const MAX_PLAIN_DEPTH = 16
-
-/**
- * Makes the same copy as the codec, several times faster: see `read64` of `npm run bench -- path --setups=colocated`.
- *
- * @param left counts down the objects that may still be copied
- * @returns {@link NOT_PLAIN} unless the value has only plain objects, arrays, strings, numbers, booleans, null and undefined
- */
-function plainCopy(value: unknown, left: { objects: number }, depth = 0): unknown {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null || value === undefined) return value
-  // The codec turns -0 into 0.
-  if (typeof value === 'number') return value === 0 ? 0 : value
-  if (typeof value !== 'object' || depth > MAX_PLAIN_DEPTH || --left.objects < 0) return NOT_PLAIN
-  if (Array.isArray(value)) {
-    const items: unknown[] = []
-    for (let i = 0; i < value.length; i++) {
-      const item = plainCopy(value[i], left, depth + 1)
-      if (item === NOT_PLAIN) return NOT_PLAIN
-      items.push(item)
-    }
-    return items
-  }
-  const original = value as Record<string, unknown>
-  if (Object.getPrototypeOf(original) !== Object.prototype || original.toJSON !== undefined) return NOT_PLAIN
-  const fields: Record<string, unknown> = {}
-  for (const key of Object.keys(original)) {
-    const field = plainCopy(original[key], left, depth + 1)
-    // An assignment to `__proto__` would change the prototype of the copy.
-    if (field === NOT_PLAIN || key === '__proto__') return NOT_PLAIN
-    fields[key] = field
-  }
-  return fields
 }

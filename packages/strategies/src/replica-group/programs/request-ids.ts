@@ -3,8 +3,8 @@ import { asDeclined } from '@troupe/core/internal'
 import { errorOf, type Failure, failureOf } from '../../consensus/raft/failure.ts'
 import { ValueHash } from '../comparison/value-hash.ts'
 import { KeyReusedError } from '../errors.ts'
+import { codec } from '../state/copies.ts'
 import type { Answer, Message } from './behaviour.ts'
-import { codec } from './program.ts'
 
 /** Wraps a message with an id. A primary that logs calls lacks this handler, so it refuses the write instead of ignoring the id. */
 export const WITH_ID = '$withId'

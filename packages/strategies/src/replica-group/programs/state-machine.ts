@@ -3,7 +3,8 @@ import { is } from '@troupe/core/internal'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'
-import { codec, copyOf, type Facade, isActorSnapshot, type Program } from './program.ts'
+import { codec, copyOf } from '../state/copies.ts'
+import { type Facade, isActorSnapshot, type Program } from './program.ts'
 import { type VersionOptions, Versions } from './versions.ts'
 
 /** The state machine of a group. Without `query`, the group takes only writes. */

@@ -34,14 +34,20 @@ export const Operation = {
   bytes: 6,
 } as const
 
-/** @param operations the tokens of one array, whose external objects have the numbers of `steps` */
-export type Changes = readonly [steps: readonly unknown[], operations: readonly unknown[]]
+/**
+ * @param operations the tokens of one array, whose external objects have the numbers of `steps`. With `areTrees` it is that array itself,
+ *   with a number for each changed object. Its values then become part of the state without a further copy
+ */
+export type Changes = readonly [steps: readonly unknown[], operations: readonly unknown[], areTrees?: true]
 
 /** @throws {Error} if the state lacks an object, so that it differs from that of the primary. It is unchanged then */
-export function applyChanges(containers: Containers, root: object, [steps, tokens]: Changes): void {
-  const operations = valueOfTokens(tokens, follow(containers, root, steps)) as readonly unknown[]
-  for (let i = 0; i < operations.length; i += 4)
-    perform(containers, operations[i] as number, operations[i + 1] as object, operations[i + 2], operations[i + 3])
+export function applyChanges(containers: Containers, root: object, [steps, logged, areTrees]: Changes): void {
+  const objects = follow(containers, root, steps)
+  const operations = areTrees ? logged : (valueOfTokens(logged, objects) as readonly unknown[])
+  for (let i = 0; i < operations.length; i += 4) {
+    const target = areTrees ? objects[operations[i + 1] as number] : operations[i + 1]
+    perform(containers, operations[i] as number, target as object, operations[i + 2], operations[i + 3])
+  }
 }
 
 export function perform(containers: Containers, kind: number, target: object, first: unknown, second: unknown): void {

@@ -52,6 +52,11 @@ export class Containers {
     while (undos.length > 0) undos.pop()!()
   }
 
+  /** Whether an object can be read directly, because it has neither a shadow nor unused slots. */
+  isAsSeen(object: object): boolean {
+    return Array.isArray(object) ? this.#frontOf(object) === 0 : this.#shadowOf(object) === undefined
+  }
+
   // Keyed containers
 
   has(keyed: object, key: unknown): boolean {

@@ -7,7 +7,7 @@
  * the number of its items, and their tokens. The items of an object or a map are alternately a key and its value.
  */
 import { InvalidStateError } from '../errors.ts'
-import { codec } from '../programs/program.ts'
+import { codec } from './copies.ts'
 
 export const OBJECT = 0
 export const ARRAY = 1

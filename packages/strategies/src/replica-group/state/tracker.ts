@@ -8,6 +8,7 @@
 import { InvalidStateError } from '../errors.ts'
 import { type Changes, Operation, perform } from './changes.ts'
 import { type Containers, Layer } from './containers.ts'
+import { copyOf, NO_TREE, treeOf } from './copies.ts'
 import { bytesOf, copyOfLeaf, flatten, kindOf, LEAF, OBJECT } from './graph.ts'
 import { PART, type Part, Route } from './part.ts'
 import { proxyOf } from './proxies.ts'
@@ -79,7 +80,8 @@ export class Tracker {
     const { containers } = this
     const layer = new Layer(true)
     const route = new Route(this.#root)
-    const tokens: unknown[] = []
+    let logged: readonly unknown[] | null
+    let areTrees: boolean
     this.#begin('write')
     containers.layer = layer
     try {
@@ -87,17 +89,60 @@ export class Tracker {
       this.#recordLeaves()
       if (this.#operations.length === 0) return null
       if (!this.isCurrent) this.#checkHeld()
-      const externalOf = (value: object): number | undefined => {
-        const part = this.#partOf(value)
-        if (part === undefined && kindOf(value) === OBJECT) this.#checkFields(value)
-        return part && route.numberOf(part)
-      }
-      flatten(this.#operations, (token) => this.checkSize(tokens.push(token)), { externalOf })
+      logged = this.#asTrees(route)
+      areTrees = logged !== null
+      logged ??= this.#asTokens(route)
     } finally {
       containers.undo(layer)
       this.#end()
     }
-    return [route.steps(containers), tokens]
+    const steps = route.steps(containers)
+    return areTrees ? [steps, logged, true] : [steps, logged]
+  }
+
+  /**
+   * Most writes store only new plain data, each object once. That takes half the time of tokens: see `write64` of
+   * `npm run bench -- path --setups=actor`.
+   *
+   * @returns null for any other write
+   */
+  #asTrees(route: Route): readonly unknown[] | null {
+    const operations = this.#operations.map((item, i) =>
+      i % 4 === 1 ? route.numberOf(this.#partOf(item as object)!) : item,
+    )
+    const seen = new Set<object>()
+    let values = 0
+    const trees = treeOf(operations, (object) => {
+      values += Array.isArray(object) ? object.length : 1
+      if (values > MAX_VALUES || seen.has(object) || this.#partOf(object) !== undefined) return null
+      seen.add(object)
+      if (kindOf(object) === OBJECT) this.#checkFields(object)
+      return object
+    })
+    return trees === NO_TREE ? null : (trees as unknown[])
+  }
+
+  #asTokens(route: Route): readonly unknown[] {
+    const tokens: unknown[] = []
+    const externalOf = (value: object): number | undefined => {
+      const part = this.#partOf(value)
+      if (part === undefined && kindOf(value) === OBJECT) this.#checkFields(value)
+      return part && route.numberOf(part)
+    }
+    flatten(this.#operations, (token) => this.checkSize(tokens.push(token)), { externalOf })
+    return tokens
+  }
+
+  /** Copies the result of the running call. It reads the objects behind the proxies where it can, which saves a proxy for each. */
+  copyResult(result: unknown): unknown {
+    // The copy of a date may have changes that are not recorded yet.
+    const hasLeaves = this.#mode === 'write' && this.#leaves.length + this.#heldLeaves.length > 0
+    return copyOf(result, (value) => {
+      const part = (value as { readonly [PART]?: Part })[PART]
+      if (part !== undefined) this.checkUse(part)
+      const object = part?.object ?? value
+      return (hasLeaves && object instanceof Date) || !this.containers.isAsSeen(object) ? null : object
+    })
   }
 
   /** The setup runs again after a write has replaced one of its objects. It would fail on every replica without a new one. */

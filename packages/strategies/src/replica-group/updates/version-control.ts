@@ -15,8 +15,8 @@ import type { RunningMember } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import { adoptVersion, VERSIONS, type VersionChange } from '../../consensus/raft/state-version.ts'
 import type { Settings } from '../options.ts'
-import { copyOf } from '../programs/program.ts'
 import type { HostMessages } from '../roster.ts'
+import { copyOf } from '../state/copies.ts'
 import type { Report, View } from '../view.ts'
 
 /** Longer than a large state takes to be converted. */

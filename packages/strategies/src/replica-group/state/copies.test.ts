@@ -1,7 +1,7 @@
 import { anyValue } from '@troupe/test-tools/any-value'
 import test from 'ava'
 import * as fc from 'fast-check'
-import { codec, copyOf } from './program.ts'
+import { codec, copyOf } from './copies.ts'
 
 const passed = (value: unknown): unknown => codec.decode(codec.encode(value).slice())
 

@@ -1,0 +1,71 @@
+import { DataCodec } from '@troupe/core/internal'
+
+export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
+
+/** Gives the object to copy in the place of another. @returns null if it is no part of a plain tree */
+export type Resolve = (object: object) => object | null
+
+/**
+ * A result may be a part of the state. Without a copy, later writes would change it while it waits for backups, and a local caller
+ * could change the state.
+ */
+export function copyOf(result: unknown, resolve?: Resolve): unknown {
+  if (typeof result !== 'object' || result === null) return result
+  const copy = treeOf(result, resolve)
+  return copy === NO_TREE ? codec.decode(codec.encode(result).slice()) : copy
+}
+
+export const NO_TREE: unique symbol = Symbol('no tree')
+/** The codec copies values with more objects or levels, so that it alone enforces its limits. */
+const MAX_OBJECTS = 100_000
+const MAX_DEPTH = 16
+
+/**
+ * Copies a value that the codec would return unchanged, several times faster: see `read64` of `npm run bench -- path --setups=actor`.
+ *
+ * @returns {@link NO_TREE} unless it has only plain objects, arrays, dates, strings, numbers, booleans, null and undefined
+ */
+export function treeOf(value: unknown, resolve?: Resolve): unknown {
+  return copyTree(value, { objects: MAX_OBJECTS, resolve }, 0)
+}
+
+interface Walk {
+  /** Counts down the objects that may still be copied. */
+  objects: number
+  readonly resolve: Resolve | undefined
+}
+
+function copyTree(value: unknown, walk: Walk, depth: number): unknown {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null || value === undefined) return value
+  // The codec turns -0 into 0.
+  if (typeof value === 'number') return Object.is(value, -0) ? NO_TREE : value
+  if (typeof value !== 'object' || depth > MAX_DEPTH || --walk.objects < 0) return NO_TREE
+  const object = walk.resolve === undefined ? value : walk.resolve(value)
+  const prototype = object && Object.getPrototypeOf(object)
+  if (prototype === Object.prototype) return copyFields(object as Record<string, unknown>, walk, depth + 1)
+  if (prototype === Array.prototype) return copyItems(object as unknown[], walk, depth + 1)
+  const isDate = prototype === Date.prototype && !Number.isNaN((object as Date).getTime())
+  return isDate ? new Date(object as Date) : NO_TREE
+}
+
+function copyItems(array: readonly unknown[], walk: Walk, depth: number): unknown {
+  const items = array.slice()
+  for (let i = 0; i < items.length; i++) {
+    const item = copyTree(items[i], walk, depth)
+    if (item === NO_TREE) return NO_TREE
+    items[i] = item
+  }
+  return items
+}
+
+function copyFields(object: Record<string, unknown>, walk: Walk, depth: number): unknown {
+  if (object.toJSON !== undefined) return NO_TREE
+  const fields: Record<string, unknown> = {}
+  for (const key of Object.keys(object)) {
+    const field = copyTree(object[key], walk, depth)
+    // An assignment to `__proto__` would change the prototype of the copy.
+    if (field === NO_TREE || key === '__proto__') return NO_TREE
+    fields[key] = field
+  }
+  return fields
+}
