@@ -7,6 +7,9 @@ type Fields = Record<PropertyKey, unknown>
 /** The classes of the platform whose instances never change, by `Symbol.toStringTag`. */
 const IMMUTABLE = /^(Temporal|Intl)\.|^(Blob|File|CryptoKey|KeyObject)$/
 
+/** A short list is searched faster than a map: see `read64` of `npm run bench -- path`. */
+const MAX_LISTED = 32
+
 /**
  * Returns a deep copy that has the classes of the original. It shares only refs, functions and immutable objects of the platform.
  *
@@ -17,18 +20,17 @@ export function copyOf(value: unknown): unknown {
 }
 
 class Copier {
-  /** The root and its copy. A flat value needs no map, which would double the time of its copy. */
-  #root: readonly [original: object, copy: object] | null = null
-  /** By original, so that a cycle ends, and an object that occurs twice stays one. */
+  /** The first originals and their copies, so that a cycle ends, and an object that occurs twice stays one. */
+  readonly #originals: object[] = []
+  readonly #firstCopies: object[] = []
+  /** The same for all further ones. */
   #copies: Map<object, object> | null = null
 
   copy(value: unknown): unknown {
     if (!isObject(value)) return value
-    if (this.#root !== null) {
-      this.#copies ??= new Map([this.#root])
-      const known = this.#copies.get(value)
-      if (known !== undefined) return known
-    }
+    const place = this.#originals.indexOf(value)
+    const known = place === -1 ? this.#copies?.get(value) : this.#firstCopies[place]
+    if (known !== undefined) return known
     const prototype: object | null = Object.getPrototypeOf(value)
     if (prototype === Object.prototype) return this.#copyPlain(value)
     if (prototype === Array.prototype) return this.#copyArray(value as unknown[])
@@ -37,15 +39,23 @@ class Copier {
   }
 
   #remember<T extends object>(value: object, copy: T): T {
-    this.#root ??= [value, copy]
-    this.#copies?.set(value, copy)
+    if (this.#originals.length < MAX_LISTED) {
+      this.#originals.push(value)
+      this.#firstCopies.push(copy)
+    } else {
+      this.#copies ??= new Map()
+      this.#copies.set(value, copy)
+    }
     return copy
   }
 
   #copyPlain(value: object): object {
     // The spread makes `__proto__` an own field, so that setting it changes no prototype.
     const copy: Fields = this.#remember(value, { ...value })
-    for (const key of Object.keys(copy)) if (isObject(copy[key])) copy[key] = this.copy(copy[key])
+    for (const key in copy) {
+      const field = copy[key]
+      if (isObject(field)) copy[key] = this.copy(field)
+    }
     return copy
   }
 
