@@ -34,13 +34,22 @@ const MISSING_NODES_MS = 2_000
 const ELECTION_MS = 1_000
 /** A majority of the view fails to elect a primary if the last one was lost during a change of the members. */
 const STUCK_MS = 10_000
+/** A history that is forming gets this time if its silent members are a majority, because it may serve behind a partition. */
+const SPLIT_MS = 60_000
 
 /** @param reports those of all known nodes, beginning with its own */
 export function bootstrapStep(reports: readonly Report[], settings: Settings): BootstrapStep | null {
   const own = reports[0]!
   const { view } = own
   if (reports.some((report) => !isSameView(report.view, view))) return null
-  if (view === null || isAbandoned(view, reports)) return emptyStart(reports, settings)
+  if (view === null) return emptyStart(reports, settings)
+  if (isAbandoned(view, reports)) {
+    const step = emptyStart(reports, settings)
+    const silent = view.members.filter(
+      (one) => !reports.some(({ id }) => id === one.id) && !hasEnded(one, view, reports),
+    )
+    return step !== null && silent.length >= Math.max(2, settings.majority) ? { ...step, afterMs: SPLIT_MS } : step
+  }
   if (primaryOf(view, reports) !== undefined) return null
   const survivors = reports.filter(({ id }) => view.members.some((member) => member.id === id))
   const voters = view.members.filter(({ isVoter }) => isVoter)
