@@ -44,8 +44,8 @@ function copyTree(value: unknown, walk: Walk, depth: number): unknown {
   const prototype = object && Object.getPrototypeOf(object)
   if (prototype === Object.prototype) return copyFields(object as Record<string, unknown>, walk, depth + 1)
   if (prototype === Array.prototype) return copyItems(object as unknown[], walk, depth + 1)
-  const isDate = prototype === Date.prototype && !Number.isNaN((object as Date).getTime())
-  return isDate ? new Date(object as Date) : NO_TREE
+  const isDate = object instanceof Date && object.constructor === Date && !Number.isNaN(object.getTime())
+  return isDate ? new Date(object) : NO_TREE
 }
 
 function copyItems(array: readonly unknown[], walk: Walk, depth: number): unknown {
