@@ -44,10 +44,10 @@ const count = entity(Count, (ctx) => {
 const common = { maxActive: 1_000_000, runsEntities: port === null || folder !== null, ...(spread && { spread }) }
 const all: Entities<Count> = entities(system, count, {
   ...common,
-  ...(folder !== null && { disk: countingSyncs(nodeDisk(folder)) }),
+  ...(folder === null ? { inMemory: true } : { disk: countingSyncs(nodeDisk(folder)) }),
 })
 /** Entities with `reads: 'lease'`, and without a disk. */
-const leased: Entities<Count> = entities(system, count, { ...common, name: 'leased', reads: 'lease' })
+const leased: Entities<Count> = entities(system, count, { ...common, name: 'leased', reads: 'lease', inMemory: true })
 if (folder !== null) {
   const plain = actor(Count, () => ({
     add: (n) => n,
@@ -75,7 +75,7 @@ const board = entity(protocol<Board>('board'), (ctx) => {
     version: () => state.version,
   }
 })
-const boards = port === null ? entities(system, board) : null
+const boards = port === null ? entities(system, board, { inMemory: true }) : null
 
 /** `all` and `leased`. */
 const USED_TYPES = 2
@@ -139,7 +139,7 @@ const works: Works = {
   },
   async idle({ types, idleMs, forMs }) {
     while (USED_TYPES + idleTypes.length < types)
-      idleTypes.push(entities(system, count, { name: `idle-${idleTypes.length}`, idleMs }))
+      idleTypes.push(entities(system, count, { name: `idle-${idleTypes.length}`, idleMs, inMemory: true }))
     await Promise.all(idleTypes.map((type) => type.get('0').ask('add', 1, PATIENT)))
     // The first comparison of checksums, and V8's collections after the start, take up to 90 s.
     await sleep(1.75 * forMs)

@@ -52,7 +52,7 @@ async function largeEntity(): Promise<Requests> {
     return { add: (index: number) => ++state.items[index]!.quantity }
   })
   const system = await createSystem({ name: 'entity', askTimeoutMs: TIMEOUT_MS, log: false })
-  const stock = entities(system, definition).get('tea')
+  const stock = entities(system, definition, { inMemory: true }).get('tea')
   let changes = 0
   return { write: () => stock.ask('add', (changes++ * 7_919) % ITEMS) }
 }

@@ -19,7 +19,7 @@ import { startBank } from './servers.ts'
 test('a repeated transfer moves its money once, and one above the balance moves none', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
-  const accounts = entities(system, account)
+  const accounts = entities(system, account, { inMemory: true })
   const transfer = (id: string) => accounts.get('ada').ask('transfer', { to: 'bob', cents: 600 }, { id })
 
   t.deepEqual([await transfer('1'), await transfer('1'), await transfer('2')], [true, true, false])

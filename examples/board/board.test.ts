@@ -33,7 +33,7 @@ test('pages of three servers share notes and guests, and go on when a server sto
     })
     t.teardown(() => system.stop())
     addresses.push(system.address)
-    const boards = entities(system, board, { shards: 1 })
+    const boards = entities(system, board, { shards: 1, inMemory: true })
     system.spawn(lobby, { args: { server: name, boards } })
     return [system, boards]
   }
@@ -71,7 +71,7 @@ test('pages of three servers share notes and guests, and go on when a server sto
 slowTest('a board refuses what is too long or too much, and keeps what it has', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  const main = entities(system, board).get('main')
+  const main = entities(system, board, { inMemory: true }).get('main')
   const write = (text: string, id = text): Promise<void> => main.ask('write', { id, text, by: 'Ada' }, ASK)
   await t.throwsAsync(write(''), { message: /1 to 1000 characters/ })
   await t.throwsAsync(write('x'.repeat(MAX_TEXT + 1)), { message: /1 to 1000 characters/ })

@@ -42,7 +42,7 @@ function open(t, { url }, token, name) {
 test('a document merges its updates, and a stream that has begun misses none', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000 })
   t.teardown(() => system.stop())
-  const notes = entities(system, document).get('notes')
+  const notes = entities(system, document, { inMemory: true }).get('notes')
   const [writer, reader] = [new Y.Doc(), new Y.Doc()]
   const updates = []
   writer.on('update', (update) => updates.push(update))

@@ -409,7 +409,7 @@ for (const place of ['in memory', 'on disks'])
       const ports = await Promise.all([1, 2, 3, 4, 5].map(freePort))
       const onDisks = (code: string): string =>
         `import { nodeDisk } from 'troupe/node-disk'\n${code}`.replace(
-          "'counts'",
+          "'counts', { inMemory: true }",
           `'counts', { disk: nodeDisk(\`${folder}/\${port}\`) }`,
         )
       const start = startsOf(t, 'docs/keyspaces.md', (code) =>

@@ -171,7 +171,7 @@ slowTest(
 
 slowTest('drain --replicas and undrain act on all keyspaces', async (t) => {
   const { troupe, system } = await served(t, { rows: 1 })
-  await keyspace(system, 'second').put('k', 1)
+  await keyspace(system, 'second', { inMemory: true }).put('k', 1)
   const draining = async () =>
     Object.values((await store(system).status()).keyspaces).map(({ nodes }) => nodes[0].isDraining)
   const { status, out, err } = await troupe(['drain', '--replicas'])
@@ -220,7 +220,7 @@ slowTest('remove refuses to leave too few nodes, and with --force ends when the 
     t.teardown(() => system.stop())
     systems.push(system)
   }
-  const [seats] = systems.map((system) => keyspace(system, 'seats', { shards: 1 }))
+  const [seats] = systems.map((system) => keyspace(system, 'seats', { inMemory: true, shards: 1 }))
   await seats.put('k', 1)
   const { url } = await serveConsole(systems[0], { allowActions: true })
   const refused = await called(['remove', 'b', '--url', url])
@@ -291,7 +291,7 @@ slowTest('restore --entity brings back one entity from a file, and explains a wr
     const state = ctx.state({ n: 0 })
     return { add: (n) => (state.n += n) }
   })
-  const ada = entities(system, counter, { shards: 1 }).get('a/d&a é')
+  const ada = entities(system, counter, { inMemory: true, shards: 1 }).get('a/d&a é')
   await ada.ask('add', 1)
   await troupe(['backup', 'shop.backup'])
   await ada.ask('add', 10)

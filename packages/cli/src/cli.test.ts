@@ -67,7 +67,7 @@ slowTest('status ends with 0 for a single node with entities, and with 1 while a
     if (ctx.key === 'broken') throw new Error('no migration')
     return { count: () => 0 }
   })
-  const carts = entities(system, cart)
+  const carts = entities(system, cart, { inMemory: true })
   await carts.get('ada').ask('count', undefined, { timeoutMs: 60_000 })
   const healthy = await called(['status'], { env })
   t.is(healthy.status, 0)
@@ -164,7 +164,7 @@ test('status says what the loss of each zone would do, and names the nodes witho
 test('status says where each type is kept', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  keyspace(system, 'seats')
+  keyspace(system, 'seats', { inMemory: true })
   const read = () => ({ isReady: true, missing: 0, moving: 0, shards: [], storage: 'disk' })
   // The node b does not report its storage.
   const nodes = ['a', 'b'].map((name) => ({ id: name, name, copies: 1, holdsCopies: true }))
@@ -198,7 +198,7 @@ test('status says whether a rollback is possible', async (t) => {
 test('status and the manual name the same release for a rollback', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  await keyspace(system, 'rows', { shards: 1 }).put('k', 1, { timeoutMs: 60_000 })
+  await keyspace(system, 'rows', { inMemory: true, shards: 1 }).put('k', 1, { timeoutMs: 60_000 })
   const { url } = await serveConsole(system)
   const [line, release] = (await called(['status', '--url', url])).out.match(
     /^release .* rollback to (\S+) is possible$/m,
@@ -443,7 +443,7 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     const system = await createSystem({ name, transport, seeds: ['memory://a'], membership, log: false })
     t.teardown(() => system.stop())
     // A member without any data would not be waited for.
-    keyspace(system, 'prices')
+    keyspace(system, 'prices', { inMemory: true })
     return { system, url: (await serveConsole(system)).url }
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
@@ -454,7 +454,7 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     /^keyspace seats: 4 shards, .* tolerates the loss of one more node$/m,
   ]
   for (const [i, { system, url }] of nodes.entries()) {
-    keyspace(system, 'seats')
+    keyspace(system, 'seats', { inMemory: true })
     const status = () => called(['status'], { env: { TROUPE_CONSOLE: url } })
     let shown = await status()
     for (let left = 200; left > 0 && (shown.status !== 0 || !lines[i]!.test(shown.out)); left--)
@@ -487,7 +487,7 @@ test('node refuses an unknown flag', async (t) => {
   t.regex(err, /unknown option '--defaults'/i)
 })
 
-slowTest('node refuses a type in memory in production [release]', async (t) => {
+slowTest('node refuses a type without a disk [release]', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.mjs'),
@@ -498,8 +498,7 @@ slowTest('node refuses a type in memory in production [release]', async (t) => {
     }`,
   )
   const command = fileURLToPath(new URL('./command.ts', import.meta.url))
-  const env = { ...process.env, NODE_ENV: 'production' }
-  const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs'], { cwd: folder, env })
+  const child = spawn(process.execPath, [...nodeOptions, command, 'node', 'shop.mjs'], { cwd: folder })
   t.teardown(() => child.kill())
   const [chunks, [status]] = await Promise.all([child.stderr.toArray(), once(child, 'exit')])
   t.is(status, 1)

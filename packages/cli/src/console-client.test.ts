@@ -183,7 +183,7 @@ test('ask --id makes a request to an entity safe to repeat', async (t) => {
     const state = ctx.state({ count: 0 })
     return { add: () => ++state.count }
   })
-  entities(system, counter, { shards: 1 })
+  entities(system, counter, { inMemory: true, shards: 1 })
   const replies: string[] = []
   for (const id of ['a', 'a', 'b'])
     replies.push((await called(['ask', '/entities/counter/x', 'add', '--id', id, '--timeout', '60'], { env })).out)
@@ -194,7 +194,7 @@ test('ask --id makes a request to an entity safe to repeat', async (t) => {
 test('ask lists the entity types for an unknown one, and keeps an error about a key on one line', async (t) => {
   const { system, env } = await served(t)
   const show = entity(protocol<{ fail: () => void }>('show'), () => ({ fail: () => Promise.reject(new Error('no')) }))
-  entities(system, show, { shards: 1 })
+  entities(system, show, { inMemory: true, shards: 1 })
   const ask = (path: string) => called(['ask', path, 'fail', '--timeout', '60'], { env })
   t.regex((await ask('/entities/show/a\nb')).err, /^[^\n]*a\\u000ab: no$/)
   t.like(await ask('/entities/shwo/k'), {

@@ -38,7 +38,8 @@ async function served(t, names, zones, copies = 1) {
     if (zones !== undefined) store(system, { zone: zones[i - 1], copies })
     return replicaGroup(system, 'sum', counter, { inMemory: true, holdsCopies: i > 0 })
   })
-  const rowsOf = (system, i) => keyspace(system, 'rows', { shards: 1, holdsCopies: copies === 1 || i > 0 })
+  const rowsOf = (system, i) =>
+    keyspace(system, 'rows', { inMemory: true, shards: 1, holdsCopies: copies === 1 || i > 0 })
   if (zones !== undefined) await systems.map(rowsOf)[0].put('key', 1)
   const holders = async () =>
     (await group.ask('status')).replicas.filter(({ state }) => state === 'current').map(({ node }) => node)

@@ -52,7 +52,7 @@ async function setUp(t) {
     expose: [entitiesOf(Room, { messages: ['topic', 'echo', 'lines'], allow: () => true })],
   })
   t.teardown(() => system.stop())
-  const own = entities(system, entity(Room, room)).get('tea')
+  const own = entities(system, entity(Room, room), { inMemory: true }).get('tea')
   const handler = httpHandler(system)
   const signals = []
   const fetch = (url, init) => {

@@ -37,7 +37,10 @@ function shop(system, release, options) {
   const till = entity(protocol('till'), (ctx) => ({
     send: ([key, name, line]) => ctx.tell(ctx.entity(Ledger, key), name, line),
   }))
-  return { ledgers: entities(system, ledger, options), tills: entities(system, till, options) }
+  return {
+    ledgers: entities(system, ledger, { inMemory: true, ...options }),
+    tills: entities(system, till, { inMemory: true, ...options }),
+  }
 }
 
 async function site(seed, hasEngine) {

@@ -30,7 +30,7 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   const { system, url, troupe } = await site(t)
   let order = null
   const code = async (ctx) => [order.cents, await ctx.waitFor('decide')]
-  const runs = workflows(system, workflow(protocol('checkout'), code), { shards: 1 })
+  const runs = workflows(system, workflow(protocol('checkout'), code), { inMemory: true, shards: 1 })
   await Promise.all(['a', 'b', 'c\u001b'].map((id) => runs.start(id, 0, PATIENT)))
 
   t.regex(await troupe('status'), /^1 .*workflow checkout has 3 blocked runs/s)
@@ -73,7 +73,7 @@ test('the status reports no blocked runs if their count fails [real time]', asyn
   const runs = workflows(
     system,
     workflow(protocol('checkout'), async () => {}),
-    { shards: 1 },
+    { inMemory: true, shards: 1 },
   )
   await runs.run('a', 0, PATIENT)
   runs.entities.count = () => Promise.reject(new Error('overloaded'))
@@ -83,7 +83,7 @@ test('the status reports no blocked runs if their count fails [real time]', asyn
 
 test('the command pauses a queue, retries its dead letters, and purges it [real time]', async (t) => {
   const { system, troupe } = await site(t)
-  const mails = queue(system, 'mails', { shards: 1, attempts: 1 })
+  const mails = queue(system, 'mails', { inMemory: true, shards: 1, attempts: 1 })
   await new Promise(
     (onFailed) => mails.work(() => Promise.reject(new Error('down')), { onFailed }) && mails.add('ada', { id: 'x' }),
   )
@@ -103,7 +103,7 @@ test('the command retries a group in order, lists the newest first, and cancels 
   const ran = []
   let isDown = true
   let onRun = () => {}
-  const mails = queue(system, 'mails', { shards: 1, attempts: 1, keepMs: 600_000 })
+  const mails = queue(system, 'mails', { inMemory: true, shards: 1, attempts: 1, keepMs: 600_000 })
   mails.work((id) => {
     if (isDown) throw new Error('down')
     ran.push(id)
@@ -134,8 +134,8 @@ test('the command retries a group in order, lists the newest first, and cancels 
 test('the status warns of dead letters and of a missing worker, and exits with 0 [real time]', async (t) => {
   t.timeout(120_000)
   const { system, troupe } = await site(t)
-  await queue(system, 'idle', { shards: 1 }).add('ada')
-  const mails = queue(system, 'mails', { shards: 1, attempts: 1 })
+  await queue(system, 'idle', { inMemory: true, shards: 1 }).add('ada')
+  const mails = queue(system, 'mails', { inMemory: true, shards: 1, attempts: 1 })
   await new Promise((onFailed) => mails.work(() => Promise.reject(new Error('down')), { onFailed }) && mails.add('ada'))
 
   let status = ''
@@ -147,14 +147,14 @@ test('the status warns of dead letters and of a missing worker, and exits with 0
 
 test('the status shows a timed pause [real time]', async (t) => {
   const { system, troupe } = await site(t)
-  await queue(system, 'mails', { shards: 1 }).pause({ forMs: 600_000 })
+  await queue(system, 'mails', { inMemory: true, shards: 1 }).pause({ forMs: 600_000 })
 
   t.regex(await troupe('status'), /^queue mails: .* 0 dead, paused until \d{4}-\S+Z$/m)
 })
 
 test('a console without allowActions changes no queue [real time]', async (t) => {
   const { system, troupe } = await site(t, false)
-  queue(system, 'mails', { shards: 1 })
+  queue(system, 'mails', { inMemory: true, shards: 1 })
 
   t.regex(await troupe('queues mails pause'), /^1 This console is read-only/)
 })
@@ -181,7 +181,7 @@ test('the command pages runs, finds them by attribute, and pauses schedules [rea
   const { system, troupe } = await site(t)
   const code = async (_, { customer }) => `for ${customer}`
   const attributes = { customer: ({ customer }) => customer }
-  const runs = workflows(system, workflow(protocol('checkout'), code, { attributes }), { shards: 1 })
+  const runs = workflows(system, workflow(protocol('checkout'), code, { attributes }), { inMemory: true, shards: 1 })
   for (const [id, customer] of Object.entries({ a: 'ada', b: 'bob', c: 'ada' }))
     await runs.run(id, { customer }, PATIENT)
   await runs.schedule('yearly', {}, { cron: '0 0 1 1 *' })

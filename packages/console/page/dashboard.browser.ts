@@ -50,7 +50,7 @@ async function stage(t: ExecutionContext): Promise<Stage> {
   const b = await start('b', [a.address])
   // As Kubernetes names nodes. Such a name must not widen a page.
   const c = await start('shop-5d8f9c7b6-x2x4z.nodes.default.svc.cluster.local', [a.address])
-  for (const system of [a, b, c]) keyspace(system, 'seats')
+  for (const system of [a, b, c]) keyspace(system, 'seats', { inMemory: true })
   const slow = b.spawn(reports, { name: 'monthly' })
   b.register(Reports, slow)
   await a.find(Reports)
@@ -105,6 +105,7 @@ test.serial('the data page names an engine and its outage, and shows no replicas
   entities(
     system,
     entity(protocol<object>('cart'), () => ({})),
+    { inMemory: true },
   )
   const page = await open(t, `${(await serveConsole(system)).url}/#data`, 1_280)
 
@@ -126,7 +127,7 @@ test.serial('the workflows page leads from a status to the timeline of a run, wh
       Promise.reject(new (attempt === 1 ? Error : FinalError)('declined'))
     await ctx.step('charge', charge, { attempts: 2, backoff: { minMs: 500 } })
   })
-  const checkouts = workflows(system, checkout)
+  const checkouts = workflows(system, checkout, { inMemory: true })
   await checkouts.start('order-1', undefined, PATIENCE_OF_ASKS)
   const page = await open(t, (await serveConsole(system)).url, 1_280)
 
@@ -142,7 +143,7 @@ test.serial('the workflows page leads from a status to the timeline of a run, wh
 test.serial('the queues page shows the counts, the oldest job and the failures', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  const mails = queue<string>(system, 'mails', { attempts: 1 })
+  const mails = queue<string>(system, 'mails', { inMemory: true, attempts: 1 })
   await mails.add('ada', { id: 'welcome' })
   const page = await open(t, (await serveConsole(system)).url, 1_280)
 
@@ -160,7 +161,7 @@ test.serial(
   async (t) => {
     const system = await createSystem({ name: 'a', log: false })
     t.teardown(() => system.stop())
-    const mails = queue<string>(system, 'mails', { shards: 1, rateLimit: { max: 1, perMs: 3_600_000 } })
+    const mails = queue<string>(system, 'mails', { inMemory: true, shards: 1, rateLimit: { max: 1, perMs: 3_600_000 } })
     await mails.add('', { id: '<b>first</b>', group: 'ada', priority: -1 })
     await mails.add('', { id: 'second', group: 'ada' })
     await mails.add('', { id: 'plain' })
@@ -188,7 +189,7 @@ test.serial(
 test.serial('the queues page lists, searches and shows jobs, and cancels an active one', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  const mails = queue<{ to: string }>(system, 'mails', { attempts: 1, keepMs: 600_000, shards: 1 })
+  const mails = queue<{ to: string }>(system, 'mails', { inMemory: true, attempts: 1, keepMs: 600_000, shards: 1 })
   let signal: AbortSignal | undefined
   mails.work(({ to }, context) => {
     if (context.id !== 'slow') throw Object.assign(new Error(`no mailbox for ${to}`), { status: 550 })
@@ -222,7 +223,7 @@ test.serial('the workflows page says why a run waits, and leads to the holder of
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const code = workflow(protocol<{ run: () => void }>('import'), (ctx) => ctx.sleep('processing', 7_200_000))
-  const imports = workflows(system, code, { runConcurrency: 1, deadlineMs: 86_400_000 })
+  const imports = workflows(system, code, { inMemory: true, runConcurrency: 1, deadlineMs: 86_400_000 })
   const group = { group: '<b>ada</b>' }
   for (const [id, plan] of Object.entries({ first: group, second: group, later: { delayMs: 10_800_000 } }))
     await imports.start(id, undefined, { ...plan, ...PATIENCE_OF_ASKS })
@@ -249,7 +250,7 @@ test.serial('a blocked run is announced, and its timeline fits on a phone with t
     await ctx.step('s'.repeat(80), () => 'v'.repeat(5_000), { undo, attempts: 1 })
     throw new FinalError('declined')
   })
-  await workflows(system, checkout).start('i'.repeat(512), undefined, PATIENCE_OF_ASKS)
+  await workflows(system, checkout, { inMemory: true }).start('i'.repeat(512), undefined, PATIENCE_OF_ASKS)
   const { url } = await serveConsole(system)
   const page = await open(t, `${url}/#workflows`, 360)
   const overflowOf = (selector: string) => page.locator(selector).evaluate((one) => one.scrollWidth - one.clientWidth)
@@ -340,7 +341,7 @@ test.serial('an entity is found by its key, and shown with its state', async (t)
     const state = ctx.state({ teas: [] as string[] })
     return { add: (tea) => state.teas.push(tea), count: () => state.teas.length }
   })
-  const [carts] = systems.map((system) => entities(system, cart))
+  const [carts] = systems.map((system) => entities(system, cart, { inMemory: true }))
   for (const name of ['ada', 'bob']) await carts!.get(name).ask('add', `tea of ${name}`, PATIENCE_OF_ASKS)
 
   const page = await open(t, `${url}/#data`, 360)
@@ -379,7 +380,7 @@ test.serial('saved entities are found by an index, and shown with their rows and
     },
     { index: { status: (state: { status: string }) => state.status } },
   )
-  const [orders] = systems.map((system) => entities(system, order, { idleMs: 1 }))
+  const [orders] = systems.map((system) => entities(system, order, { inMemory: true, idleMs: 1 }))
   for (const status of ['open', 'paid']) await orders!.get(`${status} order`).ask('set', status, PATIENCE_OF_ASKS)
 
   const page = await open(t, `${url}/#entities?name=orders`, 360)
@@ -403,7 +404,7 @@ test.serial('a failure is shown with its stack, its message and the key of its e
       throw new Error('declined')
     },
   }))
-  const carts = entities(system, cart, { shards: 1 })
+  const carts = entities(system, cart, { inMemory: true, shards: 1 })
   for (const key of ['ada\u202e', 'bob']) await t.throwsAsync(carts.get(key).ask('pay', undefined, PATIENCE_OF_ASKS))
 
   const page = await open(t, `${url}/#problems`, 360)
@@ -535,8 +536,8 @@ test.serial('buttons retry a blocked run and dead letters, and ask before they p
   t.teardown(() => system.stop())
   let text = '{'
   const checkout = workflow(protocol<{ run: () => unknown }>('checkout'), async () => JSON.parse(text))
-  const runs = workflows(system, checkout, { shards: 1 })
-  const mails = queue<string>(system, 'mails', { attempts: 1, shards: 1 })
+  const runs = workflows(system, checkout, { inMemory: true, shards: 1 })
+  const mails = queue<string>(system, 'mails', { inMemory: true, attempts: 1, shards: 1 })
   mails.work(() => Promise.reject(new Error('down')))
   await Promise.all([runs.start('order-1', undefined, PATIENCE_OF_ASKS), mails.add('ada')])
   const page = await open(t, `${(await serveConsole(system, { allowActions: true })).url}/#workflows`, 1_280)

@@ -101,7 +101,7 @@ slowTest('/readyz names what is missing, and is not ready from the beginning of 
 
 slowTest('/readyz waits for the keyspaces of a node', async (t) => {
   const { system, get } = await served(t)
-  const seats = keyspace<number>(system, 'seats')
+  const seats = keyspace<number>(system, 'seats', { inMemory: true })
   await seats.put('a', 1)
   // The other shards may still be starting.
   while (!(await get('/readyz')).ok) await sleep(10)
@@ -149,6 +149,7 @@ slowTest('/statusz names a busy entity by its key', async (t) => {
   const carts = entities(
     system,
     entity(Cart, (ctx) => ({ wait: () => ctx.sleep(600_000) })),
+    { inMemory: true },
   )
   for (let i = 0; i < 3; i++) carts.get('ada').tell('wait')
   const titles = async (): Promise<readonly string[]> => {
@@ -185,7 +186,7 @@ test('/metrics has the counts of the system', async (t) => {
   const ref = system.spawn(worker)
   await t.throwsAsync(ref.ask('fail'))
   await ref.ask('block', 0)
-  await keyspace<number>(system, 'seats').put('a', 1)
+  await keyspace<number>(system, 'seats', { inMemory: true }).put('a', 1)
 
   const response = await get('/metrics')
   const metrics = await response.text()
@@ -211,7 +212,7 @@ slowTest('/metrics has the requests, the syncs and the room of a keyspace, and t
   const cart = entity(protocol<{ wait: (ms: number) => Promise<void> }>('carts'), (ctx) => ({
     wait: (ms) => ctx.sleep(ms),
   }))
-  const ada = entities(system, cart).get('ada')
+  const ada = entities(system, cart, { inMemory: true }).get('ada')
   await ada.ask('wait', 0, { timeoutMs: 60_000 })
   await t.throwsAsync(ada.ask('wait', 600_000, { timeoutMs: 50 }))
 
@@ -254,7 +255,7 @@ if (spawnSync('promtool', ['--version']).error !== undefined)
 else
   test('promtool accepts /metrics', async (t) => {
     const { system, get } = await served(t)
-    await keyspace<number>(system, 'seats').put('a', 1)
+    await keyspace<number>(system, 'seats', { inMemory: true }).put('a', 1)
     const input = await (await get('/metrics')).text()
     const { status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input })
     t.is(status, 0, `${stdout}${stderr}`)
@@ -777,7 +778,7 @@ test('/follow leads through an entity, and leaves out the messages of the runtim
       },
     }
   })
-  const carts = entities(a, cart)
+  const carts = entities(a, cart, { inMemory: true })
   const Desk = protocol<{ order: (item: string) => Promise<number> }>('desk')
   const desk = a.spawn(
     actor(Desk, () => ({ order: (item) => carts.get('ada').ask('add', item, { timeoutMs: 60_000 }) })),
@@ -814,8 +815,8 @@ slowTest('/follow shows the next request to an entity, from whichever node it co
   const b = await start('b', [a.address])
   const Cart = protocol<{ add: (item: string) => string }>('carts')
   const cart = entity(Cart, () => ({ add: (item) => item }))
-  const carts = entities(a, cart)
-  const others = entities(b, cart)
+  const carts = entities(a, cart, { inMemory: true })
+  const others = entities(b, cart, { inMemory: true })
   await carts.get('ada').ask('add', 'tea', { timeoutMs: 60_000 })
   const { url } = await serveConsole(a)
   while (((await (await fetch(`${url}/statusz`)).json()) as { nodes: unknown[] }).nodes.length < 2) await sleep(10)
@@ -861,7 +862,7 @@ async function cluster(t: ExecutionContext, idleMs?: number) {
     const system = await createSystem({ name, transport, seeds: [...seeds], membership, log: false })
     t.teardown(() => system.stop())
     appearInConsole(system)
-    return { system, carts: entities(system, cart, idleMs === undefined ? {} : { idleMs }) }
+    return { system, carts: entities(system, cart, { inMemory: true, idleMs }) }
   }
   const a = await start('a', [])
   const b = await start('b', [a.system.address])
@@ -912,7 +913,7 @@ slowTest('/part has the runs of a workflow and the timeline of one, and /metrics
   const pay = workflow(protocol<{ run: (cents: number) => number }>('pay'), (ctx, cents) =>
     ctx.step('charge', () => (cents > 0 ? cents : Promise.reject(new FinalError('no amount'))), { attempts: 1 }),
   )
-  const runs = workflows(system, pay)
+  const runs = workflows(system, pay, { inMemory: true })
   await Promise.allSettled([runs.run('good', 3, ASK), runs.run('bad', 0, ASK)])
   const part = (query: string) => get(`/part?kind=workflows&name=pay&${query}`)
 
@@ -931,7 +932,7 @@ slowTest('/part has the runs of a workflow and the timeline of one, and /metrics
 
 slowTest('/part has the status of a queue, and /metrics has its jobs and attempts', async (t) => {
   const { system, get } = await served(t)
-  const mails = queue<string>(system, 'mails', { attempts: 1, shards: 1 })
+  const mails = queue<string>(system, 'mails', { inMemory: true, attempts: 1, shards: 1 })
   await mails.add('ada', { id: 'bad' })
   await new Promise((stopped) => {
     const worker = mails.work(() => {
@@ -974,7 +975,7 @@ slowTest(
       },
       { index: { n: (state: { n: number }) => state.n } },
     )
-    const [orders] = [a, b].map(({ system }) => entities(system, order, { idleMs: 1, shards: 2 }))
+    const [orders] = [a, b].map(({ system }) => entities(system, order, { inMemory: true, idleMs: 1, shards: 2 }))
     for (const [key, n] of Object.entries({ a1: 1, a2: 2, b1: 1 })) await orders!.get(key).ask('set', n, ASK)
     while ((await get<readonly EntityRow[]>('/entities?name=order&prefix=')).length > 0) await sleep(20)
     const before = starts

@@ -1,6 +1,7 @@
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
+import { hasDurableStore } from '@troupe/data/internal'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { type Blocks, MemoryBlocks } from './blocks/blocks.ts'
 import { FileSystem } from './file-system.ts'
@@ -45,11 +46,12 @@ export async function joinFileSystem(
   const isStorage = inMemory || folder !== undefined
   if (!isStorage && system.members.length === 0)
     throw new InvalidOptionError('fileSystem', 'folder', 'set outside a cluster, or "inMemory" in a test', folder)
-  const names = joinStoredNames(system, isStorage, nameCopies)
-  if (folder !== undefined && (await names.status()).storage === 'memory') {
+  const isDurable = hasDurableStore(system)
+  if (folder !== undefined && !isDurable) {
     const expected = 'a system whose store has a disk or an engine, because the names would be lost at a restart'
     throw new InvalidOptionError('fileSystem', 'system', expected, system.name)
   }
+  const names = joinStoredNames(system, isStorage, nameCopies, inMemory && !isDurable)
   if (inMemory && process.env.NODE_ENV === 'production')
     system.log.warn('fileSystem has "inMemory", so this node loses its blocks when it stops; set "folder" instead')
   if (isStorage) {

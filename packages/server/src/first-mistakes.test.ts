@@ -21,8 +21,8 @@ const parser = actor(Parser, () => ({ parse: (text) => JSON.parse(text) }))
 const cart = entity(protocol('cart'), () => ({}))
 const logTo = (warnings) => (level, _path, line) => level === 'warn' && warnings.push(line)
 
-async function started(options = {}, isProduction = false) {
-  const runtime = Object.assign(manualRuntime(), { isProduction })
+async function started(options = {}, isVirtual = true) {
+  const runtime = Object.assign(manualRuntime(), { isVirtual })
   const warnings = []
   return { runtime, warnings, system: await createSystem({ name: 'a', runtime, log: logTo(warnings), ...options }) }
 }
@@ -116,8 +116,8 @@ for (const minMembers of [1, 3])
     t.notRegex(warnings.join(), /refused \(membership/)
   })
 
-test('production refuses each kind of type in memory, until memory is chosen', async (t) => {
-  const { system } = await started({}, true)
+test('real time refuses each kind of type without a disk, until memory is chosen', async (t) => {
+  const { system } = await started({}, false)
   const joins = [
     (options) => keyspace(system, 'seats', options),
     (options) => entities(system, cart, options),
@@ -134,7 +134,7 @@ test('production refuses each kind of type in memory, until memory is chosen', a
     join({ inMemory: true })
   }
   keyspace(system, 'of-others', { holdsCopies: false })
-  const chosen = (await started({}, true)).system
+  const chosen = (await started({}, false)).system
   store(chosen, { inMemory: true })
   keyspace(chosen, 'seats')
 })
@@ -169,19 +169,8 @@ async function storageAfter(join) {
       storage[name] = status.storage
   })
   await world.start()
-  return { storage, warned: warnings.map((line) => /^"(\w+)" is only in memory/.exec(line)?.[1] ?? line) }
+  return { storage, warned: warnings }
 }
-
-test('a type in memory beside one on disk is logged once, in either order', async (t) => {
-  const join = (system, { disk }) =>
-    Object.entries({ before: {}, saved: { disk }, after: {}, chosen: { inMemory: true } }).map(([name, options]) =>
-      keyspace(system, name, { shards: 1, ...options }),
-    )
-  t.deepEqual(await storageAfter(join), {
-    storage: { before: 'memory', saved: 'disk', after: 'memory', chosen: 'memory' },
-    warned: ['before', 'after'],
-  })
-})
 
 test('a type has the storage of its store, unless it chooses memory', async (t) => {
   const onDisk = await storageAfter((system, { disk }) => {

@@ -75,7 +75,7 @@ test('only the first expose counts without reload, and a node without admit is r
     })
   const system = await load('on')
   t.teardown(() => system.stop())
-  entities(system, lamp)
+  entities(system, lamp, { inMemory: true })
   await load('off')
   const { fetch } = httpHandler(system)
   const ref = httpClient('http://localhost/troupe', { fetch: (url, init) => fetch(new Request(url, init)) })
@@ -96,7 +96,7 @@ test('a reload that withdraws a message ends its HTTP followers before their nex
     const state = ctx.state({ count: 0 })
     return { add: () => ++state.count, get: () => state.count }
   })
-  const own = entities(system, counter, { shards: 1 }).get('a')
+  const own = entities(system, counter, { inMemory: true, shards: 1 }).get('a')
   await own.ask('add')
   const fetch = (url, init) => httpHandler(system).fetch(new Request(url, init))
   const counts = httpClient('http://app/troupe', { fetch }).entities(Counter).get('a').follow('get')

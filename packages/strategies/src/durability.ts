@@ -3,7 +3,7 @@ import { type Actor, type ActorSystem, type Disk, type Extension, extension, Inv
 import { withRuntimeCheck } from '@troupe/core/hooks/internal'
 import { internalsOf } from '@troupe/core/internal'
 
-/** The options of a replica group, or of the store of its node. */
+/** The options of a replica group or a type, or of the store of its node. */
 interface DiskChoice {
   readonly disk?: Disk
   readonly inMemory?: boolean
@@ -11,44 +11,51 @@ interface DiskChoice {
 
 interface NodeChoice {
   store: DiskChoice
-  /** The name of a group that is in memory only because it runs on virtual time. */
+  /** The name of a group or a type that is in memory only because it runs on virtual time. */
   unchosen: string | null
 }
 
 const OR_MEMORY = 'or choose memory with { inMemory: true }'
 
 const choices: Extension<NodeChoice> = /* @__PURE__ */ extension(
-  'group-disks',
+  'disk-choices',
   (): NodeChoice => ({ store: {}, unchosen: null }),
 )
 
 /**
- * The options of a group take precedence over those of the store.
+ * The options of a replica group or a type take precedence over those of the store.
  *
+ * @param where the function that errors name
  * @returns null for memory
  * @throws {InvalidOptionError} for memory that was not chosen
  */
-export function diskOfGroup(
+export function chooseDisk(
   system: ActorSystem,
+  where: string,
   name: string,
   options: DiskChoice & { readonly holdsCopies?: boolean },
 ): Disk | null {
-  checkOneChoice('replicaGroup', 'disk', options.disk, options.inMemory)
+  checkOneChoice(where, 'disk', options.disk, options.inMemory)
   if (options.inMemory === true) return null
   const node = system.extension(choices)
   const disk = options.disk ?? node.store.disk ?? null
   if (disk !== null || options.holdsCopies === false || (options.inMemory ?? node.store.inMemory) === true) return disk
   if (internalsOf(system).runtime.isVirtual !== true) {
-    const wayOut = `pass { disk: nodeDisk(folder) }, call store(system, { disk }) before the group, ${OR_MEMORY}`
-    const expected = `set, because "${name}" would lose its state at a restart (${wayOut})`
-    throw new InvalidOptionError('replicaGroup', 'disk', expected, undefined)
+    const wayOut = `pass { disk: nodeDisk(folder) }, call store(system, { disk }) before it, ${OR_MEMORY}`
+    const expected = `set, because "${name}" would lose its data at a restart (${wayOut})`
+    throw new InvalidOptionError(where, 'disk', expected, undefined)
   }
   node.unchosen ??= name
   return null
 }
 
-/** Makes the options of a store the defaults of later groups. @throws {InvalidOptionError} if a group would have needed its disk */
-export function shareWithGroups(system: ActorSystem, store: DiskChoice): void {
+/**
+ * Makes the options of a store the defaults of later groups and types.
+ *
+ * @throws {InvalidOptionError} if it has both a disk and `inMemory`, or if a group would have needed its disk
+ */
+export function setDefaultDisk(system: ActorSystem, store: DiskChoice): void {
+  checkOneChoice('store', 'disk', store.disk, store.inMemory)
   const node = system.extension(choices)
   if (store.disk !== undefined && node.unchosen !== null) {
     const expected = `set before the first replica group ("${node.unchosen}" is already joined, and has no disk)`

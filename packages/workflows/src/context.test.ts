@@ -44,9 +44,13 @@ for (const [how, createCarrier, inheritContext] of CASES) {
       Promise.all([ctx.step('one', look('step')), ctx.step('two', look('parallel step'))]),
     )
     const [desks, runs, jobs] = await within('joiner', () => {
-      const jobs = queue(system, 'jobs', { shards: 1, attempts: 1 })
+      const jobs = queue(system, 'jobs', { inMemory: true, shards: 1, attempts: 1 })
       jobs.work(look('worker'), { concurrency: NAMES.length, onCompleted: look('hook') })
-      return [entities(system, desk, { shards: 1 }), workflows(system, flow, { shards: 1 }), jobs]
+      return [
+        entities(system, desk, { inMemory: true, shards: 1 }),
+        workflows(system, flow, { inMemory: true, shards: 1 }),
+        jobs,
+      ]
     })
     const request = (name) =>
       Promise.all([desks.get(name).ask('start', undefined, PATIENT), runs.run(name, 0, PATIENT), jobs.add(0)])
@@ -72,9 +76,9 @@ test('each attempt of a step and of a job has a span [real time]', async (t) => 
   await workflows(
     system,
     workflow(protocol('flow'), (ctx) => ctx.step('pay', () => {})),
-    { shards: 1 },
+    { inMemory: true, shards: 1 },
   ).run('r', 0, PATIENT)
-  const jobs = queue(system, 'mails', { shards: 1 })
+  const jobs = queue(system, 'mails', { inMemory: true, shards: 1 })
   await new Promise((resolve) => jobs.work(resolve) && jobs.add(0, { id: 'one' }))
 
   t.like(spans, [

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '@troupe/test-tools/free-port'
 import { createSystem } from '../../../packages/core/src/index.ts'
+import { store } from '../../../packages/data/src/index.ts'
 import { httpClient } from '../../../packages/server/src/http-client/client.ts'
 import { httpHandler, startServer } from '../../../packages/server/src/index.ts'
 import { Board, Refund, Shop } from '../../../packages/server/src/testing/shop.ts'
@@ -73,6 +74,7 @@ async function behind(serverOf) {
   const shop = new Shop()
   const admit = ({ request, context }) => context ?? request.user
   const system = await createSystem({ name: 'a', log: false, admit, expose: shop.expose })
+  store(system, { inMemory: true })
   shop.join(system)
   const server = await serverOf(httpHandler(system))
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -52,7 +52,6 @@ export function realRuntime(): Runtime {
     random,
     ids: nanoidFrom(random),
     hasThreads: true,
-    ...(hostProcess()?.env?.NODE_ENV?.trim() === 'production' && { isProduction: true }),
     ...(signals !== null && { signals }),
     ...(memory !== null && { memory }),
   }

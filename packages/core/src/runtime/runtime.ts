@@ -26,8 +26,6 @@ export interface Runtime {
   readonly hasThreads?: boolean
   /** Whether its time is virtual, as in tests. Replicas then need no disk. Default false. */
   readonly isVirtual?: boolean
-  /** Whether `NODE_ENV` is `production`. Default false. */
-  readonly isProduction?: boolean
 }
 
 /** The only source of time in Troupe. */

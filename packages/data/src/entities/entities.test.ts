@@ -68,7 +68,7 @@ const cart = entity(Cart, (ctx) => {
 async function alone(t: ExecutionContext, options?: EntitiesOptions): Promise<Entities<Cart>> {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  return entities(system, cart, options)
+  return entities(system, cart, { inMemory: true, ...options })
 }
 
 const ASK = { timeoutMs: 60_000 } as const
@@ -168,7 +168,7 @@ test.serial('an entity asks, tells and forwards to actors, and answers later [re
   const warn = (warning: unknown): void => void warnings.push(warning)
   process.on('warning', warn)
   t.teardown(() => process.off('warning', warn))
-  const one = entities(system, shop).get('x')
+  const one = entities(system, shop, { inMemory: true }).get('x')
   t.is(await one.ask('order', 20, ASK), 20)
   t.is(await one.ask('pass', 'sencha'), 'a bag of sencha')
   t.is(await one.ask('later', 'sencha'), 'sencha at last')
@@ -568,7 +568,7 @@ const board = entity(Board, (ctx) => {
 async function aloneWithBoards(t: ExecutionContext): Promise<readonly [ActorSystem, Entities<Board>]> {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  return [system, entities(system, board)]
+  return [system, entities(system, board, { inMemory: true })]
 }
 
 /** Remembers what a follower gets. */
@@ -697,7 +697,7 @@ test.serial('a ref to an entity can be sent to a client while the node stops [re
 test.serial('a client copies the payload of a message before it looks for a server (E1) [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  entities(system, board)
+  entities(system, board, { inMemory: true })
   const ada = clientEntities(system, Board).get('ada')
   const note = ['one']
   const written = ada.ask('write', note, ASK)
@@ -721,7 +721,7 @@ slowTest('followers that have seen the same cost an entity one answer for each c
       },
     }
   })
-  const ada = entities(system, counted).get('ada')
+  const ada = entities(system, counted, { inMemory: true }).get('ada')
   await ada.ask('write', 'one', ASK)
   const followers = Array.from({ length: 1_000 }, () => ada.follow('notes')[Symbol.asyncIterator]())
   const next = () => Promise.all(followers.map((follower) => follower.next()))
@@ -754,7 +754,7 @@ slowTest(
       })
       t.teardown(() => system.stop())
       seeds.push(system.address)
-      const boards = entities(system, board, { shards: 1 })
+      const boards = entities(system, board, { inMemory: true, shards: 1 })
       const desk = actor(Desk, (ctx) => ({
         board: (key) => boards.get(key),
         notesOf: (ref) => ctx.ask(ref, 'notes'),

@@ -37,7 +37,7 @@ import { ASK, simulated } from '../testing/simulated.ts'
 async function alone<V>(t: ExecutionContext, options?: KeyspaceOptions): Promise<Keyspace<V>> {
   const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
-  return keyspace<V>(system, 'seats', options)
+  return keyspace<V>(system, 'seats', { inMemory: true, ...options })
 }
 
 test.serial('one process without options stores, changes and deletes rows [real time]', async (t) => {
@@ -169,7 +169,7 @@ slowTest('many large rows can be read at the same time from any node [real time]
     const system = await createSystem({ name, transport: network.transport(), seeds, membership, log: false })
     t.teardown(() => system.stop())
     seeds.add(system.address)
-    return keyspace<string>(system, 'large', { shards: 1 })
+    return keyspace<string>(system, 'large', { inMemory: true, shards: 1 })
   }
   const nodes = await Promise.all(['a', 'b'].map(start))
   const options = { timeoutMs: 60_000 }
@@ -340,7 +340,7 @@ let keyvRows: Keyspace<unknown>
 
 test.before(async () => {
   keyvSystem = await createSystem({ name: 'keyv' })
-  keyvRows = keyspace(keyvSystem, 'keyv', { shards: 2 })
+  keyvRows = keyspace(keyvSystem, 'keyv', { inMemory: true, shards: 2 })
 })
 test.after.always(() => keyvSystem.stop())
 

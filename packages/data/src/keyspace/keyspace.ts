@@ -40,7 +40,7 @@ export interface KeyspaceOptions {
    */
   readonly replicate?: Replication | BuiltInReplication
   /**
-   * Overrides the disk of the `store`. Without either, replicas are in memory, and a restarted node gets them from other nodes.
+   * Overrides the disk of the `store`. Without either, the type needs `inMemory`, except on virtual time.
    *
    * Never start a node with an old copy of its data folder. Unless a running node remembers the newer state of that folder, the
    * outdated node can form a quorum with a lagging replica. Acknowledged writes are then lost, and any replica that stored them

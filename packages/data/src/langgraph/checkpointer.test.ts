@@ -27,7 +27,10 @@ function folderOf(t) {
 async function nodeOf(t, folder?) {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  return { system, checkpointer: new TroupeSaver(system, { shards: 1, ...(folder && { disk: nodeDisk(folder) }) }) }
+  return {
+    system,
+    checkpointer: new TroupeSaver(system, { shards: 1, ...(folder ? { disk: nodeDisk(folder) } : { inMemory: true }) }),
+  }
 }
 
 const graphOf = (node) => new StateGraph(Chat).addNode('step', node).addEdge(START, 'step').addEdge('step', END)

@@ -1,4 +1,4 @@
-import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
+import { type ActorSystem, type Disk, type Extension, extension, type Ref } from '@troupe/core'
 import type { Host, HostOptions } from '../embedded/host/protocol.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
@@ -7,9 +7,9 @@ import type { ShardMap } from '../shards/shard-map.ts'
 
 /** The defaults of all keyspaces and entity types of a node. Their own options take precedence. */
 export interface StoreOptions {
-  /** `nodeDisk(folder)` of `troupe/node-disk`, a folder for each node. Default: replicas are in memory. */
+  /** `nodeDisk(folder)` of `troupe/node-disk`, a folder for each node. A type needs a disk, an engine or `inMemory`, except on virtual time. */
   readonly disk?: Disk
-  /** Keeps the types without a `disk` in memory on purpose, so that the node neither warns of them nor refuses them. Default false. */
+  /** Keeps the types without a `disk` in memory on purpose, so that their data ends with their last replica. Default false. */
   readonly inMemory?: boolean
   /** The number of replicas. Default 3, which survives the loss of any one. */
   readonly copies?: number
@@ -91,3 +91,9 @@ export const localData: Extension<LocalData> = /* @__PURE__ */ extension<LocalDa
   deleted: new Set(),
   holds: new Set(),
 }))
+
+/** Whether the store of a node has a disk or an engine. */
+export function hasDurableStore(system: ActorSystem): boolean {
+  const { defaults } = system.extension(localData)
+  return (defaults?.disk ?? defaults?.engine) !== undefined
+}

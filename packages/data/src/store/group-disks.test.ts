@@ -46,6 +46,6 @@ test('a group needs a disk of its own beside an engine', async (t) => {
 test('a store after a group without a disk is refused, also on virtual time', async (t) => {
   const program = (system, node) => join(system) && store(system, { disk: node.disk })
 
-  await t.throwsAsync(answersOf(program), { message: /call store\(system, \{ disk \}\) before the group/ })
+  await t.throwsAsync(answersOf(program), { message: /call store\(system, \{ disk \}\) before it/ })
   await t.throwsAsync(answersOf(program, true), { message: /before the first replica group \("count"/ })
 })

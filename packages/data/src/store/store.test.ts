@@ -41,7 +41,7 @@ test.serial(
   async (t) => {
     const system = await createSystem({ name: 'a' })
     t.teardown(() => system.stop())
-    entities(system, counter)
+    entities(system, counter, { inMemory: true })
     t.throws(() => store(system, { copies: 1 }), {
       instanceOf: InvalidOptionError,
       message: /"counter" is already joined/,

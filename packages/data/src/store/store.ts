@@ -1,6 +1,6 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
 import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
-import { clusterClockOf, groupStore, isZone, shareWithGroups, storeZone } from '@troupe/strategies/internal'
+import { clusterClockOf, groupStore, isZone, setDefaultDisk, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
@@ -18,7 +18,6 @@ import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts
 import { backlogOf } from '../engine/node/outbox-monitor.ts'
 import { droppedGroupsOf, groupList } from '../groups/group-list.ts'
 import { backupNode } from '../local/backup-agent.ts'
-import { checkChoice } from '../local/disk-choice.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
 import { nodeReadiness } from '../local/node-readiness.ts'
 import { mapChanged } from '../rows/errors.ts'
@@ -79,7 +78,6 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     engine: (value) =>
       typeof (value as Partial<Engine> | null)?.leaseMs === 'number' ? null : 'an engine, such as postgres(pool)',
   })
-  checkChoice('store', options)
   const { engine, rehearsal, keepRelease, ...replicaOptions } = options
   if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
   if (typeof options.rows === 'object' && options.disk === undefined)
@@ -110,7 +108,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       'the same engine whose "membership" was passed to createSystem',
       engine.name,
     )
-  shareWithGroups(system, { ...options })
+  setDefaultDisk(system, { ...options })
   data.defaults = { ...options }
   system.extension(storeZone).name = options.zone ?? null
   system.extension(clusterRelease).kept = releaseNamed(keepRelease) ?? CURRENT

@@ -13,7 +13,7 @@ const initializer: CheckpointSaverTestInitializer<TroupeSaver> = {
   checkpointerName: 'troupe',
   async createCheckpointer() {
     const system = await createSystem({ name: 'a', log: false })
-    const saver = new TroupeSaver(system, { shards: 1 })
+    const saver = new TroupeSaver(system, { shards: 1, inMemory: true })
     systems.set(saver, system)
     return saver
   },

@@ -135,9 +135,14 @@ export function uploadKey(id: string): string {
 const TOGETHER: Partition = { name: 'together', isOrdered: true, positionOf: () => '', starts: () => [''] }
 
 /** Joins names that lie in the node's `store`, like its other data. @param copies default: that of the store */
-export function joinStoredNames(system: ActorSystem, holdsCopies: boolean, copies?: number): Keyspace<NameRow> {
+export function joinStoredNames(
+  system: ActorSystem,
+  holdsCopies: boolean,
+  copies?: number,
+  inMemory = false,
+): Keyspace<NameRow> {
   const replication = copies === undefined ? {} : { replicate: new Majority({ copies }) }
-  const options = { partition: TOGETHER, shards: 1, holdsCopies, ...replication }
+  const options = { partition: TOGETHER, shards: 1, holdsCopies, ...replication, ...(inMemory && { inMemory }) }
   try {
     return keyspace<NameRow>(system, 'files', { ...options, maxShardBytes: Number.MAX_SAFE_INTEGER })
   } catch (error) {

@@ -14,6 +14,7 @@ import { promisify } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { createAdaptorServer } from '@hono/node-server'
 import { createSystem } from '@troupe/core'
+import { store } from '@troupe/data'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { freePort } from '@troupe/test-tools/free-port'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -40,6 +41,7 @@ function node() {
     const logged = []
     const log = (_level, _path, line, error) => logged.push(`${line}: ${error?.message}`)
     const system = await createSystem({ name: 'a', admit, expose: shop.expose, log })
+    store(system, { inMemory: true })
     return { system, shop, logged, ...shop.join(system), handler: httpHandler(system) }
   })()
   return shared
@@ -416,6 +418,7 @@ for (const [name, { front = () => false, admit = () => ({ id: 'ada' }) }] of Obj
     const shop = new Shop()
     const system = await createSystem({ name: 'a', log: false, admit, expose: shop.expose })
     t.teardown(() => system.stop())
+    store(system, { inMemory: true })
     shop.join(system)
     const handler = httpHandler(system)
     const server = createServer((request, response) => front(request, response) || handler.node(request, response))
@@ -446,6 +449,7 @@ for (const [name, secrets, posts, own] of [
         ...(secret && { secret }),
       })
       t.teardown(() => system.stop())
+      store(system, { inMemory: true })
       shop.join(system)
       handlers.push(httpHandler(system))
     }

@@ -95,7 +95,7 @@ test('a client of s3mini whose endpoint lacks the bucket does not let a new clus
   const endpoint = await serve(t, () => [200, '<ListAllMyBucketsResult><Buckets/></ListAllMyBucketsResult>'])
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  keyspace(system, 'rows', { shards: 1 })
+  keyspace(system, 'rows', { inMemory: true, shards: 1 })
   const to = new S3mini({ ...credentials, endpoint })
   await t.throwsAsync(store(system).scheduleBackups({ to, cron: NEVER, keep: 1, restore: true }), {
     message: /not a bucket's listing/,
@@ -149,7 +149,7 @@ test('a first restore outlasts a page, a broken listing and a redirect that it c
   const to = s3Bucket({ url: await serve(t, () => answers.shift() ?? listing([])), credentials })
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  keyspace(system, 'rows', { shards: 1 })
+  keyspace(system, 'rows', { inMemory: true, shards: 1 })
   t.is(await store(system).scheduleBackups({ to, cron: NEVER, keep: 1, restore: true }), null)
   t.deepEqual(answers, [])
 })

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Disk, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal'
-import { diskOfGroup } from '../durability.ts'
+import { chooseDisk } from '../durability.ts'
 import { checkStrategy, isBuiltIn, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'
 import type { Program } from './programs/program.ts'
@@ -85,6 +85,6 @@ export function settingsOf(
   if (expected !== null)
     throw new InvalidOptionError('replicaGroup', 'strategy.acknowledgements()', `${expected}, less than copies`, acks)
   const terms = { strategy: String(strategy.name), copies, acks }
-  const disk = diskOfGroup(system, name, options)
+  const disk = chooseDisk(system, 'replicaGroup', name, options)
   return { name, terms, majority, disk, holdsCopies, reads, zone, acknowledgements, program }
 }

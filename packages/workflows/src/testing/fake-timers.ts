@@ -52,7 +52,7 @@ const checkout = workflow(protocol<Checkout>('checkout'), async (ctx, cents) => 
 
 async function use(folder: string | null): Promise<void> {
   const system = await createSystem({ name: 'test', log: false })
-  if (folder !== null) store(system, { disk: nodeDisk(folder) })
+  store(system, folder === null ? { inMemory: true } : { disk: nodeDisk(folder) })
   const counters = entities(system, counter)
   console.log('count', await counters.count())
   console.log('ask', await counters.get('a').ask('add'))

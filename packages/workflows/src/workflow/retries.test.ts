@@ -167,7 +167,7 @@ test('a replay on the real runtime keeps the winners of races with long chains o
     replays.push(winners)
     await ctx.waitFor('go')
   }
-  const runs = workflows(system, workflow(Flow, code), { shards: 1 })
+  const runs = workflows(system, workflow(Flow, code), { inMemory: true, shards: 1 })
   const patient = { timeoutMs: 120_000 }
   await runs.start('r', undefined, patient)
   for await (const info of runs.get('r').follow()) if (info.pending[0] === 'go') break

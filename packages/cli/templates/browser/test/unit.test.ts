@@ -20,7 +20,7 @@ test('a tab sees what another one writes, once, and another visitor does not', a
     admit: ({ token }) => callerOf(token),
     expose,
   })
-  entities(server, board)
+  entities(server, board, { inMemory: true })
   const open = (token: string) =>
     createPage({ name: 'page', transport: webSocketTransport(), seeds: [server.address], token })
   const cookie = newCookie()

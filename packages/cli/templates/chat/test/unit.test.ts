@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type ActorSystem, createSystem } from 'troupe'
 import { createSystem as createPage } from 'troupe/client'
-import { entities } from 'troupe/data'
+import { entities, store } from 'troupe/data'
 import { entities as clientEntities } from 'troupe/data/client'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
 import { Outbox } from '../page/outbox.ts'
@@ -24,6 +24,7 @@ async function setUp(t: TestContext) {
     expose: rules((caller, key): Promise<boolean> => users.get(caller.id).ask('isIn', key)),
   })
   t.after(() => server.stop())
+  store(server, { inMemory: true })
   const users = entities(server, user)
   entities(server, room)
   const [ada, bob] = await Promise.all(

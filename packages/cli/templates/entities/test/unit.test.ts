@@ -7,7 +7,7 @@ import { account, OPENING_CENTS } from '../src/account.ts'
 test('a transfer moves money, unless the balance is too low', async (t) => {
   const system = await createSystem({ name: 'test' })
   t.after(() => system.stop())
-  const accounts = entities(system, account)
+  const accounts = entities(system, account, { inMemory: true })
   const ada = accounts.get('ada')
   assert.equal(await ada.ask('transfer', { to: 'bob', cents: 250 }), true)
   assert.equal(await ada.ask('transfer', { to: 'bob', cents: OPENING_CENTS }), false)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import { createSystem } from 'troupe'
+import { store } from 'troupe/data'
 import { Sessions } from '../src/auth.ts'
 import { expiringStore } from '../src/auth-store.ts'
 import { joinServices } from '../src/services.ts'
@@ -13,6 +14,7 @@ const NONE = new Headers()
 
 async function start(t: TestContext) {
   const system = await createSystem({ name: 'test', log: false })
+  store(system, { inMemory: true })
   t.after(() => system.stop())
   const inbox = new EventEmitter()
   const services = joinServices(system, async ({ to, text }) => void inbox.emit(to, text))
@@ -61,8 +63,9 @@ test('a user signs in again, but gets one link in a minute', async (t) => {
 
 test('concurrent requests each increment a counter of the rate limit', async (t) => {
   const system = await createSystem({ name: 'test', log: false })
+  store(system, { inMemory: true })
   t.after(() => system.stop())
-  const store = expiringStore(system)
-  const counts = await Promise.all([1, 2, 3].map(() => store.increment('key', 600)))
+  const counters = expiringStore(system)
+  const counts = await Promise.all([1, 2, 3].map(() => counters.increment('key', 600)))
   assert.deepEqual(counts.toSorted(), [1, 2, 3])
 })

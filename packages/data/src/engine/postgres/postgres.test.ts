@@ -951,6 +951,7 @@ unless(noPgBouncer ?? notSlow, test.serial)(
 
     const embedded = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
     t.teardown(() => embedded.stop())
+    store(embedded, { inMemory: true })
     entities(embedded, cart)
     keyspace(embedded, 'rows')
     await store(embedded).restore(() => chunks)
@@ -970,7 +971,10 @@ slowTest('rows, running jobs, alarms with ids and indexes move to the embedded s
   const open = async (isEmbedded, finishes) => {
     const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
     t.teardown(() => system.stop())
-    const data = store(system, isEmbedded ? {} : { engine: postgres(poolOf(), { schema: newSchema() }) })
+    const data = store(
+      system,
+      isEmbedded ? { inMemory: true } : { engine: postgres(poolOf(), { schema: newSchema() }) },
+    )
     const rooms = entities(system, room(finishes), { shards: 2 })
     return { data, rooms, keys: async (range) => (await all(rooms.list(range))).map(({ key }) => key) }
   }

@@ -547,6 +547,7 @@ test.serial('asks end when the system stops, and later ones are not sent (E12) [
   const ref = entities(
     system,
     entity(protocol('slow'), (ctx) => ({ ping: () => {}, work: () => ctx.sleep(60_000) })),
+    { inMemory: true },
   ).get('x')
   const ask = (name) =>
     ref.ask(name, undefined, { timeoutMs: 600_000 }).catch(({ outcome, reason }) => `${outcome} ${reason}`)

@@ -30,7 +30,7 @@ async function guests(
 ): Promise<Keyspace<Guest>> {
   const system = await createSystem({ name: 'guests', askTimeoutMs: 120_000, log: false })
   t.teardown(() => system.stop())
-  return keyspace<Guest>(system, 'guests', { partition, shards: 4 })
+  return keyspace<Guest>(system, 'guests', { inMemory: true, partition, shards: 4 })
 }
 
 async function keys(rows: Keyspace<Guest>, options: ListOptions): Promise<string[]> {
@@ -146,7 +146,7 @@ const groups = new ColumnGroups({ groups: { profile: ['name', 'bio'], counters: 
 async function users(t: ExecutionContext): Promise<Keyspace<User>> {
   const system = await createSystem({ name: 'users', log: false })
   t.teardown(() => system.stop())
-  return keyspace<User>(system, 'users', { partition: groups, shards: 6 })
+  return keyspace<User>(system, 'users', { inMemory: true, partition: groups, shards: 6 })
 }
 
 test.serial('groups of columns are written and read apart [real time]', async (t) => {
