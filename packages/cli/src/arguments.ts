@@ -16,6 +16,7 @@ import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.
 import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
 import { type CreateOptions, create } from './commands/create.ts'
+import { type DeadLettersOptions, deadLetters } from './commands/dead-letters.ts'
 import { dev } from './commands/dev.ts'
 import { type DoctorOptions, doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
@@ -125,12 +126,22 @@ function addWorkCommands(cli: Invocation): void {
     .option('--group <name>', 'the group of the job, or a filter')
     .option('--reason <text>', 'for cancel')
     .option('--skip <n>', 'for list with --status: how many jobs to leave out')
-  querying(cli, 'waiting [type]', 'list the messages, jobs, alarms and runs that wait for other code')
+  querying(cli, 'waiting [type]', 'list the messages, jobs, alarms and runs that keep failing, or wait for other code')
     .option('--message <name>', 'filter: the name of the message, job, alarm or call')
     .option('--dead-letter', 'move the listed work to the dead letters')
     .option('--yes', 'skip the confirmation')
     .action(async (type: string | undefined, options: WaitingOptions) => {
       cli.status = await waiting(type, options, cli.terminal)
+    })
+  querying(cli, 'dead-letters <type>', 'list the dead letters of an entity type, send them again, or delete them')
+    .option('--message <name>', 'filter: the name of the message, job or alarm')
+    .option('--key <key>', 'filter: the entity')
+    .option('--reason <reason>', 'filter: refused, discarded or failed')
+    .option('--retry', 'send the listed dead letters again')
+    .option('--remove', 'delete the listed dead letters')
+    .option('--yes', 'skip the confirmation')
+    .action(async (type: string, options: DeadLettersOptions) => {
+      cli.status = await deadLetters(type, options, cli.terminal)
     })
 }
 

@@ -119,7 +119,7 @@ test('the command lists waiting work, and moves it only when told to [real time]
   const readOnly = await serveConsole(system)
   const { ledgers, tills } = shop(system, 'old')
   const key = 'main\u001b[2J\n'
-  t.regex(await troupe('waiting'), /^0 No message, job, alarm or run waits/)
+  t.regex(await troupe('waiting'), /^0 No message, job, alarm or run keeps failing/)
   await ledgers.get(key).ask('plan', undefined, PATIENT)
   for (const name of ['points', 'book']) await tills.get('one').ask('send', [key, name, name], PATIENT)
   while (!/points/.test(await troupe('waiting'))) await sleep(500)
@@ -128,7 +128,7 @@ test('the command lists waiting work, and moves it only when told to [real time]
   t.regex(await troupe('status --ignore-work'), /^0 /)
   t.regex(
     await troupe('waiting ledger --message points'),
-    /^0 TYPE .*\nledger +message +points +1 +1 +\d+ s +main \[2J\nDeploy/,
+    /^0 TYPE .*\nledger +message +points +1 +1 +\d+ s +main \[2J +no handler\nFix/,
   )
   t.like(JSON.parse((await troupe('waiting --message export --json')).slice(2)), [{ kind: 'job', count: 1, key }])
   t.regex(await troupe('waiting ledgr'), /^1 The cluster has no entity type "ledgr"/)
@@ -148,6 +148,44 @@ test('the command lists waiting work, and moves it only when told to [real time]
 
   t.is(await troupe('waiting ledger --message points --dead-letter --yes --json'), '0 {"moved":1,"missed":[]}')
   t.deepEqual([letters, await ledgers.get(key).ask('lines', undefined, PATIENT)], [['points'], ['book']])
+})
+
+test('the command reports failing work, gives it up, and sends it again [real time]', async (t) => {
+  const { system, troupe } = await operated(t)
+  let isDown = true
+  const wallet = entity(protocol('wallet'), (ctx) => {
+    const state = ctx.state({ cents: 0 })
+    return {
+      send: () => [30, 40].forEach((cents) => void ctx.tell(ctx.self, 'credit', { cents })),
+      credit({ cents }) {
+        if (isDown) throw new Error('the check\u001b[2J is down')
+        state.cents += cents
+      },
+      cents: () => state.cents,
+    }
+  })
+  const ada = entities(system, wallet, { inMemory: true }).get('ada')
+  await ada.ask('send', undefined, PATIENT)
+  while (!/credit/.test(await troupe('waiting'))) await sleep(500)
+  t.regex(
+    (await troupe('status')).replace(/\s+/g, ' '),
+    /^1 .*entities wallet keep failing to handle 2 messages "credit".* is down/,
+  )
+  t.regex(await troupe('waiting wallet --dead-letter --yes'), /^0 Moved 2 items/)
+  t.regex(await troupe('status'), /^0 /)
+  t.regex(
+    await troupe('dead-letters wallet'),
+    /^0 KEY .*\nada +credit +discarded +\S+ +{"cents":30} +the check \[2J is down\nada /,
+  )
+  t.regex(await troupe('dead-letters wallet --key bob'), /^0 No dead letter matches/)
+  t.regex(await troupe('dead-letters wallet --reason faild'), /^2 --reason must be one of/)
+  t.regex(await troupe('dead-letters walet'), /^1 /)
+  t.regex(await troupe('dead-letters wallet --remove', 'no'), /^1 KEY .*Nothing was changed/s)
+  t.is(await troupe('dead-letters wallet --message  --remove --yes'), '0 Deleted 0 dead letters.')
+  isDown = false
+  t.is(await troupe('dead-letters wallet --retry --yes'), '0 Retried 2 dead letters.')
+  while ((await ada.ask('cents', undefined, PATIENT)) < 70) await sleep(50)
+  t.is(await troupe('dead-letters wallet --json'), '0 {"letters":[],"count":0}')
 })
 
 const onPostgres = noPostgres === null ? test : test.skip
@@ -183,11 +221,11 @@ onPostgres(
     for (const name of ['points', 'book']) await tills.get('one').ask('send', ['main', name, name], PATIENT)
     await orders.get('one').retry(PATIENT)
     while (!/points/.test(await troupe('waiting'))) await sleep(500)
-    t.regex(await troupe('waiting'), /\norder +run +approved +1 +0 +\d+ s +one\n/)
+    t.regex(await troupe('waiting'), /\norder +run +approved +1 +0 +\d+ s +one +no handler\n/)
     t.regex((await troupe('status')).replace(/\s+/g, ' '), /^1 .*1 blocked run.*or retry a failed step/)
     t.regex(
       await troupe('waiting --dead-letter --yes'),
-      /^0 Moved 2 items.*\n"troupe workflows order retry --status dead"/,
+      /^0 Moved 2 items.*\n"troupe dead-letters.*\n"troupe workflows order retry --status dead"/,
     )
     t.deepEqual(
       [letters, await ledgers.get('main').ask('lines', undefined, PATIENT)],
@@ -202,5 +240,7 @@ onPostgres(
     t.regex(await last.troupe('workflows order retry --status dead --yes'), /^0 retry: 1 changed/)
     t.deepEqual([await last.orders.get('one').result(PATIENT), effects], ['yes', ['charge']])
     t.deepEqual(await last.ledgers.get('main').ask('lines', undefined, PATIENT), ['book'])
+    t.regex(await last.troupe('dead-letters ledger --retry --yes'), /^0 Retried 1 dead letter\./)
+    while ((await last.ledgers.get('main').ask('lines', undefined, PATIENT)).length < 2) await sleep(50)
   },
 )

@@ -132,12 +132,12 @@ export class Actions {
   }
 
   #actOnPart(request: Readonly<Record<string, unknown>>, response: ServerResponse): ActionAnswer | null {
-    const { kind, name, action, id, filter, type, message } = request
+    const { kind, name, action, id, filter, type, message, key, reason } = request
     const act = partsOf(this.#system).find((part) => part.kind === kind && part.name === name)?.act
     if (act === undefined)
       return refused(404, 'This node has no workflow, queue or entity type with that "kind" and "name".')
     this.#system.log.info(
-      `console: received the action ${JSON.stringify({ kind, name, action, id, filter, type, message })}`,
+      `console: received the action ${JSON.stringify({ kind, name, action, id, filter, type, message, key, reason })}`,
     )
     streamAction(response, this.#system, (options) => act(request, options))
     return null

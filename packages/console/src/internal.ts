@@ -1,6 +1,6 @@
 // For the other packages of Troupe: these may change with any version.
 
-export type { WaitingView } from '@troupe/data/internal'
+export type { DeadLetterListing, WaitingView } from '@troupe/data/internal'
 export type { RunRow, RunView, WaitingRuns } from '@troupe/workflows/internal'
 export type { ClusterView } from './cluster-view.ts'
 export { isKnownHost, userCookie } from './guard.ts'

@@ -44,6 +44,7 @@ export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export type { EntityGate } from './entities/format/gate-protocol.ts'
 export type { IndexValue } from './entities/format/sorted-terms.ts'
 export type { EntityAskOptions, FollowedRef, Live, LiveObserver, StreamName, StreamRow } from './entities/live/live.ts'
+export type { EntityDeadLetter } from './entities/storage/dead-letters.ts'
 export type {
   EntityListOptions,
   EntityPage,

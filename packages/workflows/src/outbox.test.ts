@@ -167,16 +167,16 @@ test('a call that cannot be delivered stays in the outbox, is reported, and hold
   await shop.commit(async (outbox) => {
     await outbox.add('mials', 'hello')
     await outbox.tell(Any('checkout'), 'ada', '$remove')
-    await outbox.tell(Cart, 'ada', 'stumble', { item: 'tea', failures: 100 })
+    await outbox.tell(Cart, 'ada', 'stumble', { item: 'tea', failures: 9 })
     await outbox.tell(Any('cart'), 'ada', 'missing')
     await outbox.tell(Cart, 'ada', 'refuse', 'milk')
     await outbox.tell(Cart, 'ada', 'add', 'bread')
   })
-  await shop.world.advance(45_000)
+  await shop.world.advance(75_000)
 
-  t.deepEqual(await shop.items(), ['milk', 'bread'])
+  t.deepEqual(await shop.items(), ['tea', 'milk', 'bread'])
   t.like(await shop.backlog(), [
-    { type: 'cart', waiting: 0, failed: 3, error: 'milk is sold out', hasRelay: true },
+    { type: 'cart', waiting: 0, failed: 2, error: 'milk is sold out', hasRelay: true },
     { type: 'checkout', failed: 1, error: '"checkout" is a workflow, and not an entity type' },
     { type: 'queue-mials', waiting: 1, failed: 0, hasRelay: false },
   ])

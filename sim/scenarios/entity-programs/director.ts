@@ -20,12 +20,22 @@ import { reportWork, spreadOf, withChangingLoad } from '../../shared/faults/cpu-
 import { withIdleLinks } from '../../shared/faults/engine.ts'
 import { rowFilesOf } from '../../shared/faults/row-files.ts'
 import { type Interpreted, interpreter, PAGE, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
-import { type Answer, type Journal, journalOf, type Listing, type Subscription, type Turn } from './journal.ts'
+import {
+  type Answer,
+  type Journal,
+  journalOf,
+  type Listing,
+  type Message,
+  type Subscription,
+  type Turn,
+} from './journal.ts'
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
 import { Plain } from './neighbours.ts'
+import { Operator } from './operator.ts'
 import {
   ADDED,
+  FAILURES,
   FAULTS,
   has,
   keysOf,
@@ -210,7 +220,9 @@ export class Director {
   async #finish(): Promise<readonly Complaint[]> {
     const { program, messages, turns, healedMs, ended } = this.#journal
     const keys = keysOf(program)
+    const operator = new Operator(this.#journal)
     for (; ; await this.#world.sleep(POLL_MS)) {
+      operator.check([...this.#cluster.nodes.values()])
       const running = [...this.#cluster.nodes.values()].map(({ system }) => system)
       for (const system of this.#senders)
         if (!running.includes(system) && !ended.has(system.uid)) ended.set(system.uid, 'crashed')
@@ -280,13 +292,29 @@ export class Director {
       const options = { timeoutMs: op === 'hasty ask' ? n : PATIENT_MS, ...(op === 'ask with id' && { id: `id ${n}` }) }
       for (let i = 0; i < (op === 'burst' ? n : 1); i++) {
         const message = journal.send(line, key, system.uid, options.timeoutMs)
-        const asked = withPayload(journal, message, (sent) => ref.ask(name, sent, options))
+        if (op === 'ask with id') message.retryOf = this.#originalOf(message)
+        const asked = withPayload(journal, message.retryOf ?? message, (sent) => ref.ask(name, sent, options))
         void journal.await(
           message,
           asked.then((answer) => this.#tellSelf(system, answer)),
         )
       }
     }
+  }
+
+  /** An earlier ask with the same id that has its answer, or that the same sender still awaits and that does not fail. */
+  #originalOf({ id, part, from, to, isOfPage }: Message): Message | undefined {
+    const earlier = this.#journal.messages.filter(
+      (other) =>
+        other.id < id &&
+        other.to === to &&
+        other.part.op === part.op &&
+        other.part.n === part.n &&
+        other.isOfPage === isOfPage,
+    )
+    const isAhead = (other: Message): boolean =>
+      other.outcome === null && other.from === from && !has(other.part.body ?? [], ...FAILURES, 'hang')
+    return earlier.find((other) => other.retryOf === undefined && (other.outcome?.kind === 'answer' || isAhead(other)))
   }
 
   /** @param rowMs the time that the consumer of a stream takes for a row */

@@ -20,6 +20,8 @@ export interface Message {
   /** How often a plain actor has received it. */
   received: number
   isDeadLetter: boolean
+  /** The ask whose id and payload it repeats. Any other ask with that id has another payload. */
+  retryOf?: Message | undefined
   /** How often its job has thrown outside of a turn. */
   thrown: number
   /** Whether the handler for giving up has run for it. */
@@ -152,6 +154,8 @@ export class Journal {
   page: string | null = null
   /** When the last line had run and the last fault had healed. */
   healedMs: number = Number.POSITIVE_INFINITY
+  /** The types in which the operator has given up failing work. */
+  readonly discardedTypes: Set<string> = new Set()
 
   constructor(clock: Clock) {
     this.clock = clock

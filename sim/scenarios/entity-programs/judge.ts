@@ -1,7 +1,7 @@
 import { BROKEN_SET_UP } from './interpreter.ts'
 import type { Journal, Message, Outcome, Subscription, Turn } from './journal.ts'
 import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } from './model.ts'
-import { FAILURES, FAULTS, has, keysOf, type Op, RETRY, ROUNDABOUT } from './program.ts'
+import { FAULTS, has, keysOf, type Op, RETRY, ROUNDABOUT } from './program.ts'
 import { judgeSubscriptions } from './subscriptions.ts'
 
 /** Calls of a node that take effect in their order. */
@@ -182,13 +182,19 @@ class Judge {
     const turns = chain.flatMap((each) => each.turns)
     if (turn !== undefined) {
       const isSettled = chain.some((each) => turn.settled.includes(each))
-      if (!isSettled && !turns.includes(turn)) return 'E3 Once: an asker gets the outcome of another request'
+      const isOfOther = chain.some(
+        (each) => each.turns.includes(turn) && each.part.op === 'ask with id' && each !== (message.retryOf ?? message),
+      )
+      if (!isSettled && (isOfOther || !turns.includes(turn)))
+        return 'E3 Once: an asker gets the outcome of another request'
       const ends =
         kind === 'answer' ? (isSettled ? ['answer', 'refusal', 'later'] : ['answer']) : ['refusal', 'failure']
       if (!(ends.includes(turn.end) || (isSettled && turn.end === 'stash')))
         return 'E2 Atomic: an outcome differs from the end of its turn'
       if (turn.end !== 'failure' || turn.message !== message) return null
     } else if (kind === 'answer') return 'E3 Once: an asker gets an answer that no turn gave'
+    if (this.#journal.textOf(error).includes('this id was already used') && this.#repetitions(message).length > 1)
+      return message.retryOf?.outcome?.kind === 'answer' ? 'E3 Once: a retry is refused' : null
     const isToStopped = chain.some((each) => has(each.part.body ?? [], 'forward to stopped') && each.turns.length > 0)
     const isForwarded = chain.length > this.#repetitions(message).length || isToStopped
     if (kind !== 'unknown' && this.#effective(message).length > 0 && !(kind === 'failed' && isForwarded))
@@ -249,9 +255,7 @@ class Judge {
     if (part.op === 'tell plain')
       return message.received === 0 && this.#isCalm(to) ? 'E5 Outbox: a message to a plain actor is lost' : null
     if (part.op !== 'ctx.tell') return null
-    // A value that is too large or has no encoding is not tried again.
-    const hasBadValue = part.body?.some(({ op }) => op !== 'throw' && FAILURES.some((failure) => failure === op))
-    const isGivenUp = turns.filter(({ end }) => end === 'failure').length >= (hasBadValue === true ? 1 : 8)
+    const isGivenUp = isDeadLetter && this.#journal.discardedTypes.has(to.split('/')[0]!)
     if (!isHandled && !isGivenUp) return 'E5 Outbox: a message is lost'
     const isUndelivered = !isHandled || turns.at(-1)?.end === 'refusal'
     return isUndelivered && !isDeadLetter && this.#isCalm(to) ? 'E5 Outbox: a dead letter is not reported' : null

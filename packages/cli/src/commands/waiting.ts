@@ -26,8 +26,9 @@ interface Moved {
 
 /** A listing reads every blocked run. */
 const READ_MS = 600_000
-const NOTHING = 'No message, job, alarm or run waits for other code. Work is listed once it has waited for 10 s.'
-const DEPLOY_HINT = 'Deploy a program with this code, or give the work up with --dead-letter.'
+const NOTHING =
+  'No message, job, alarm or run keeps failing, or waits for other code. Work is listed once it has waited for 10 s.'
+const DEPLOY_HINT = 'Fix the cause or deploy the missing code, or give the work up with --dead-letter.'
 
 export async function waiting(type: string | undefined, options: WaitingOptions, terminal: Terminal): Promise<number> {
   const { message, deadLetter, json } = options
@@ -60,8 +61,7 @@ export async function waiting(type: string | undefined, options: WaitingOptions,
   if (unknownName !== null) throw new CommandError(`Nothing was moved. ${unknownName}`)
   if (work.length > 0 && !options.yes) {
     terminal.err(listOf(work))
-    const question =
-      'Move this work to the dead letters? Messages, jobs and alarms will never run. Runs can be retried.'
+    const question = 'Move this work to the dead letters? It then runs only if you retry it.'
     if (!(await confirms(question, terminal)))
       throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
   }
@@ -71,6 +71,7 @@ export async function waiting(type: string | undefined, options: WaitingOptions,
   const moved = others + changed
   terminal.out(json ? JSON.stringify({ moved, missed }) : `Moved ${counted(moved, 'item')} to the dead letters.`)
   if (!json && moved === 0 && work.length === 0) terminal.out(NOTHING)
+  if (!json && others > 0) terminal.out('"troupe dead-letters TYPE --retry" sends messages, jobs and alarms again.')
   if (!json)
     for (const name of new Set(runs.map((one) => one.type)))
       terminal.out(plain(`"troupe workflows ${name} retry --status dead" brings its runs back.`))
@@ -152,8 +153,11 @@ function lineOf({ moved }: Moved): string {
 
 function listOf(work: readonly Work[], ...hints: readonly string[]): string {
   if (work.length === 0) return NOTHING
-  const rows = work.map(({ type, kind, message, count, behind, ageMs, key }) =>
-    [type, kind, message, `${count}`, `${behind}`, `${Math.round(ageMs / 1_000)} s`, key].map(plain),
+  const rows = work.map(({ type, kind, message, count, behind, ageMs, key, error = 'no handler' }) =>
+    [type, kind, message, `${count}`, `${behind}`, `${Math.round(ageMs / 1_000)} s`, key, error].map(plain),
   )
-  return [table([['TYPE', 'KIND', 'MESSAGE', 'COUNT', 'BEHIND', 'AGE', 'OLDEST KEY'], ...rows]), ...hints].join('\n')
+  return [
+    table([['TYPE', 'KIND', 'MESSAGE', 'COUNT', 'BEHIND', 'AGE', 'OLDEST KEY', 'CAUSE'], ...rows]),
+    ...hints,
+  ].join('\n')
 }

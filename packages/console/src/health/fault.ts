@@ -35,6 +35,7 @@ export type FaultKind =
   | 'requests-failing'
   | 'entities-failing'
   | 'handler-missing'
+  | 'handler-failing'
   | 'suspect'
   | 'hot-key'
   | 'runs-blocked'

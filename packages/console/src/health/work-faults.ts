@@ -24,6 +24,7 @@ export function troubleOf(blocked: number): RunTrouble {
 const KINDS: readonly FaultKind[] = [
   'entities-failing',
   'handler-missing',
+  'handler-failing',
   'suspect',
   'hot-key',
   'runs-blocked',
@@ -44,7 +45,8 @@ export function isOfWork({ kind }: Fault): boolean {
 export function workFaults(survey: Survey, runs: TroubledRuns, queues: QueueOverviews): readonly Fault[] {
   return [
     ...survey.nodes.flatMap(failingEntities),
-    ...waitingOf(survey).map(missingHandler),
+    ...waitingOf(survey).map(waitingWork),
+    ...deadLettersOfEntities(survey),
     ...survey.nodes.flatMap(suspects),
     ...survey.nodes.flatMap(hotKeys),
     ...survey.nodes.flatMap(failingBackups),
@@ -65,13 +67,36 @@ function failingEntities({ name: node, parts }: NodeHealth): readonly Fault[] {
   })
 }
 
-function missingHandler({ type, kind, message, count, behind, ageMs, key }: WaitingView): Fault {
+function waitingWork({ type, kind, message, count, behind, ageMs, key, error }: WaitingView): Fault {
   const work = `${counted(count, kind)} "${message.slice(0, MAX_ERROR_LENGTH)}"`
   const oldest = `the oldest, for the key "${key}", has waited for ${Math.round(ageMs / 1_000)} s`
   const held = behind === 0 ? '' : `, and ${counted(behind, 'other message')} cannot pass`
+  if (error !== undefined) {
+    const cause = `entities ${type} keep failing to handle ${work}: ${oldest}${held}: ${error.slice(0, MAX_ERROR_LENGTH)}`
+    const remedy = `fix the cause, or see "troupe waiting ${type}" to move the work to the dead letters`
+    return { severity: 'warning', kind: 'handler-failing', subject: type, cause, remedy }
+  }
   const cause = `entities ${type} have no handler for ${work}: ${oldest}${held}`
   const remedy = `deploy a program with that handler, or see "troupe waiting ${type}" to move the work to the dead letters`
   return { severity: 'warning', kind: 'handler-missing', subject: type, cause, remedy }
+}
+
+function deadLettersOfEntities({ nodes }: Survey): readonly Fault[] {
+  const views = nodes
+    .flatMap(({ parts }) => parts)
+    .flatMap(({ kind, name, status }) =>
+      (kind === 'entities' ? (status.deadLetters ?? []) : []).map((view) => ({ name, ...view })),
+    )
+  views.sort((a, b) => a.ageMs - b.ageMs)
+  return Array.from(
+    Map.groupBy(views, ({ name }) => name),
+    ([subject, ofType]) => {
+      const { message, error, ageMs } = ofType[0]!
+      const count = ofType.reduce((sum, view) => sum + view.count, 0)
+      const cause = `entities ${subject} have ${counted(count, 'dead letter')}, most recently "${message}": ${error.slice(0, MAX_ERROR_LENGTH)}`
+      return deadLetterFault(subject, cause, `troupe dead-letters ${subject}`, ageMs)
+    },
+  )
 }
 
 function suspects({ parts }: NodeHealth): readonly Fault[] {
@@ -165,6 +190,10 @@ function deadLetters(subject: string, { counts, latestDead }: QueueOverview): re
   if (latestDead === undefined) return []
   const { id, error, ageMs } = latestDead
   const cause = `queue ${subject} has ${counted(counts.dead, 'dead letter')}, most recently "${id}": ${error.slice(0, MAX_ERROR_LENGTH)}`
-  const remedy = `see "troupe queues ${subject} list --status dead", and retry or remove them`
-  return [{ severity: ageMs < NEW_DEAD_MS ? 'warning' : 'notice', kind: 'dead-letters', subject, cause, remedy }]
+  return [deadLetterFault(subject, cause, `troupe queues ${subject} list --status dead`, ageMs)]
+}
+
+function deadLetterFault(subject: string, cause: string, command: string, ageMs: number): Fault {
+  const remedy = `see "${command}", and retry or remove them`
+  return { severity: ageMs < NEW_DEAD_MS ? 'warning' : 'notice', kind: 'dead-letters', subject, cause, remedy }
 }

@@ -34,6 +34,7 @@ import { relayOf } from './relay/relay.ts'
 import { Router } from './routing/router.ts'
 import { isSorted } from './row/indexes.ts'
 import { HostedType } from './shard/hosted-type.ts'
+import { DeadLetterStore, type EntityDeadLetter } from './storage/dead-letters.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
 import {
   type EntityListOptions,
@@ -188,20 +189,26 @@ function build<P>(
   system.onStop('actors-stopped', `listings of ${name}`, () =>
     saved.stop(new SystemStoppedError(system.name, `list "${name}"`)),
   )
-  const all = new Entities<P>(types, name, storage.keyspace, saved)
+  const letters = new DeadLetterStore(type, saved)
+  const all = new Entities<P>(types, name, storage.keyspace, saved, letters)
   system.extension(statusParts).add({
     kind: 'entities',
     name,
     read: () => ({
       ...residents.counts(),
       waiting: residents.waiting(),
+      deadLetters: residents.deadLetters(),
       suspects: residents.suspects(),
       hotKeys: residents.hotKeys(),
       ...(residents.isStarved() && { isStarved: true }),
       requests: { ask: router.asks.view },
       ...(system.extension(localData).defaults?.rehearsal === true && { isRehearsal: true }),
     }),
-    act: (request, options) => discardEverywhere(type, request, options),
+    inspect: (query) => letters.show(query),
+    act: (request, options) =>
+      request.action === 'retry' || request.action === 'remove'
+        ? letters.change(request.action, request, options)
+        : discardEverywhere(type, request, options),
     keyed: {
       find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),
@@ -237,12 +244,14 @@ export class Entities<P> {
   readonly #types: EntityTypes
   readonly #states: Operations
   readonly #saved: SavedEntities
+  readonly #letters: DeadLetterStore
 
-  constructor(types: EntityTypes, name: string, states: Operations, saved: SavedEntities) {
+  constructor(types: EntityTypes, name: string, states: Operations, saved: SavedEntities, letters: DeadLetterStore) {
     this.#types = types
     this.name = name
     this.#states = states
     this.#saved = saved
+    this.#letters = letters
   }
 
   /**
@@ -299,6 +308,18 @@ export class Entities<P> {
    */
   indexed(options: AskOptions = {}): Promise<void> {
     return this.#saved.indexed(options)
+  }
+
+  /**
+   * Yields the durable messages, alarms and jobs that have ended without being handled, with their payloads.
+   *
+   * ```ts
+   * for await (const letter of accounts.deadLetters()) if (letter.name === 'credit') await letter.retry()
+   * ```
+   * @throws {KeyspaceUnavailableError}
+   */
+  deadLetters(): AsyncGenerator<EntityDeadLetter, void, undefined> {
+    return this.#letters.all()
   }
 
   /** The nodes, and how many replicas are missing or rebalancing. */

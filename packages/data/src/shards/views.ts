@@ -112,6 +112,8 @@ export interface EntitiesView {
   readonly failing?: number
   /** At most 100, the oldest first. */
   readonly waiting?: readonly WaitingView[]
+  /** One for each shard that has any. */
+  readonly deadLetters?: readonly DeadLettersView[]
   /** At most 10. */
   readonly suspects?: readonly SuspectView[]
   readonly hotKeys?: readonly HotKey[]
@@ -121,7 +123,16 @@ export interface EntitiesView {
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
 }
 
-/** The durable messages, alarms or jobs with one name, for which no node has a handler. */
+/** The dead letters of a shard that neither a handler nor an operator has chosen. */
+export interface DeadLettersView {
+  /** At most 1,000 are counted. The other fields describe the latest of those. */
+  readonly count: number
+  readonly message: string
+  readonly error: string
+  readonly ageMs: number
+}
+
+/** The durable messages, alarms or jobs with one name, for which no node has a handler, or whose handler keeps failing. */
 export interface WaitingView {
   /** The entity type that lacks the handler. */
   readonly type: string
@@ -135,6 +146,8 @@ export interface WaitingView {
   readonly ageMs: number
   /** The entity of the oldest one. */
   readonly key: string
+  /** The latest error of the oldest one; absent if the handler is missing. */
+  readonly error?: string
 }
 
 /** Adds up the views of each type, kind and name. @returns the oldest first */

@@ -35,8 +35,14 @@ export class KeyReusedError extends TroupeError {
   override readonly name = 'KeyReusedError'
   readonly code = 'IDEMPOTENCY_KEY_REUSED'
 
-  constructor(kind: 'Idempotency-Key' | 'id' = 'Idempotency-Key') {
-    super(`this ${kind} was already used for a different request; give each new request a new one`)
+  /** @param kind `ask` for the id that a handler derives for its ask */
+  constructor(kind: 'Idempotency-Key' | 'id' | 'ask' = 'Idempotency-Key') {
+    super(
+      kind === 'ask'
+        ? 'an earlier run of the asking handler has made this ask with another payload, and that ask has taken effect; ' +
+            'compute the payload from the message alone, or pass an id'
+        : `this ${kind} was already used for a different request; give each new request a new one`,
+    )
     markReplied(this)
   }
 }

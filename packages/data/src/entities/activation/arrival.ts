@@ -1,14 +1,19 @@
 /* The first step of a request in its entity. A request that has been handled gets its first outcome, and any other one is queued. */
 
 import { InvalidOptionError } from '@troupe/core'
-import { markReplied } from '@troupe/core/internal'
-import { KeyReusedError } from '@troupe/strategies/internal'
+import { DataCodec, markReplied } from '@troupe/core/internal'
+import { KeyReusedError, ValueHash } from '@troupe/strategies/internal'
 import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { type Mode, REMEMBERED_MS } from '../format/region-protocol.ts'
-import { AUTOMATIC_PREFIX, areDifferent, RequestId } from '../format/request-ids.ts'
-import { answerNow, answerWhenSaved } from './commit.ts'
+import { areDifferent, RequestId } from '../format/request-ids.ts'
+import { Turn } from '../turn/turn.ts'
+import type { Activation } from './activation.ts'
+import { answerNow, answerWhenSaved, startCommit } from './commit.ts'
+import type { Inbound } from './inbound.ts'
 import type { Request } from './request.ts'
+
+const refsAsData = /* @__PURE__ */ new DataCodec((ref) => ref)
 
 /** @param refusal the failure of admission control in the shard */
 export function arrive(request: Request, refusal: Failure | null): void {
@@ -30,30 +35,52 @@ export function arrive(request: Request, refusal: Failure | null): void {
 /** The outcome for an id has a row of its own. The request keeps its place in the mailbox while that row loads. */
 function arriveWithId(request: Request, id: string): void {
   const { key, shard, type, mailbox, runner } = request.activation
-  const { id: given, fingerprint } = request.sent.mode as Extract<Mode, { kind: 'ask' }>
+  const { fingerprint } = request.sent.mode as Extract<Mode, { kind: 'ask' }>
+  const requestId = new RequestId(key, id, fingerprint, digestOfPayload(request))
   const running = mailbox.ids.get(id)
   if (running !== undefined) {
-    const refusal = reuseOf(id, { name: running.name, fingerprint: running.id!.fingerprint }, request.name, fingerprint)
+    const refusal = reuseOf({ ...running.id!, name: running.name }, request.name, requestId)
     if (refusal !== null) return void answerNow(request, refusal)
     running.duplicates ??= []
     running.duplicates.push(request)
     return
   }
-  const requestId = new RequestId(key, id, fingerprint, given!.startsWith(AUTOMATIC_PREFIX))
-  type.hasSeenAutomaticId ||= requestId.isAutomatic
   mailbox.ids.set(id, request)
   request.id = requestId
-  request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
+  if (!requestId.isDerived) request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
   shard.load({
     row: requestId.row,
     loaded: (stored) => {
       const first = requestId.loaded(stored, type.clock.wall())
-      if (first !== null && !request.hasOutcome)
-        answerWhenSaved(request, reuseOf(id, first, request.name, fingerprint) ?? first.outcome ?? notKept())
+      if (first !== null && !request.hasOutcome) {
+        if (requestId.isDerived) renew(request.activation, requestId)
+        answerWhenSaved(request, reuseOf(first, request.name, requestId) ?? first.outcome ?? notKept())
+      }
       runner.resume()
     },
   })
   request.enqueue()
+}
+
+/** A handler that keeps failing may repeat its ask for days. */
+function renew(activation: Activation, id: RequestId): void {
+  const turn = new Turn<Inbound>()
+  turn.change(id.renewal(activation.type.clock.latestWall()))
+  startCommit(activation, turn)
+}
+
+/** The hash is that of the payload as another node would get it, because the retry may come from there. */
+function digestOfPayload(request: Request): number | undefined {
+  const { type } = request.activation
+  // Workflows and queues compare the user's part of a payload themselves.
+  if (!type.runsUsersHandlers) return undefined
+  try {
+    const sent = refsAsData.decode(type.codec.view(request.payload(), request.name))
+    return new ValueHash(Number.POSITIVE_INFINITY).of(sent)
+  } catch {
+    // A lone node also takes payloads that have no encoding.
+    return undefined
+  }
 }
 
 /** Frees the id of a request that is answered, and gives its duplicates the same outcome. */
@@ -67,12 +94,14 @@ export function answerDuplicates(request: Request, id: string, outcome: Outcome 
 
 /** @returns null if a request repeats the first one with its id */
 function reuseOf(
-  id: string,
-  first: { readonly name: string; readonly fingerprint: string | undefined },
+  first: Pick<RequestId, 'fingerprint' | 'digest'> & { readonly name: string },
   name: string,
-  fingerprint: string | undefined,
+  { id, fingerprint, digest, isDerived }: RequestId,
 ): Failure | null {
-  if (first.name === name) return areDifferent(first.fingerprint, fingerprint) ? failureOf(new KeyReusedError()) : null
-  const expected = `unique, but this id was already used for a "${first.name}" request`
-  return failureOf(markReplied(new InvalidOptionError('ask', 'id', expected, plainId(id))))
+  if (first.name !== name) {
+    const expected = `unique, but this id was already used for a "${first.name}" request`
+    return failureOf(markReplied(new InvalidOptionError('ask', 'id', expected, plainId(id))))
+  }
+  if (!areDifferent(first.fingerprint, fingerprint) && !areDifferent(first.digest, digest)) return null
+  return failureOf(new KeyReusedError(isDerived ? 'ask' : fingerprint ? 'Idempotency-Key' : 'id'))
 }

@@ -5,9 +5,9 @@
 import { assert } from '../../rows/errors.ts'
 import { type Failure, failureOf, type Outcome } from '../format/outcome.ts'
 import { applyEffects, planWrite, recordRequest, recordResults, type Write } from '../turn/apply.ts'
-import { Turn } from '../turn/turn.ts'
+import { isFailure, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import { eraseAutomaticReplies, noteAutomaticReply } from './automatic-replies.ts'
+import { eraseAutomaticReplies, mayHaveAutomaticReplies, noteAutomaticReply } from './automatic-replies.ts'
 import { sweepRows } from './clean-up.ts'
 import type { Inbound } from './inbound.ts'
 import { eraseReplies, pollIfDue } from './sender-polls.ts'
@@ -26,6 +26,7 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
   const { exists: existed, alarms } = row
 
   // 1. Check the limits, and join a write. The shard starts that write in its next flush.
+  for (const [message, result] of turn.results) if (isFailure(result)) message.failing(turn, result)
   const plan = planWrite(row, turn, type.clock.wall())
   let write: Write | null = null
   if (plan !== null) {
@@ -41,8 +42,11 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
   if (turn.messages !== null) activation.gate.send(turn.messages)
   if (turn.tells !== null) for (const tell of turn.tells) activation.gate.release(tell)
   if (turn.forward !== null) activation.gate.release(turn.forward.send)
+  const { changes } = turn
+  if (changes !== null) activation.gate.release(() => activation.shard.deadLetters.saved(changes))
   // A backup or a compaction may follow the answer immediately.
-  const erasure = turn.isForgotten && type.mayHaveAutomaticReplies ? eraseAutomaticReplies(activation, turn) : null
+  const erasure =
+    turn.isForgotten && mayHaveAutomaticReplies(activation) ? eraseAutomaticReplies(activation, turn) : null
   for (const [message, result] of turn.results) {
     message.applied(result)
     if (result === 'stashed') activation.mailbox.stash(message)

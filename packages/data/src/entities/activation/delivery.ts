@@ -2,12 +2,12 @@ import type { Caller } from '@troupe/core'
 import { poisonError } from '../crashes/poison.ts'
 import type { CrashRecord } from '../format/alarm.ts'
 import { plainName } from '../format/callers.ts'
+import type { DeadReason } from '../format/dead-letter.ts'
 import { decodePayload, type EncodedMessage, hasCaller, type Source } from '../format/durable-message.ts'
 import { type Failure, NO_ANSWER, type Outcome, thrown } from '../format/outcome.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
-import { attemptsAfter, MAX_ATTEMPTS } from '../turn/limits.ts'
-import type { CallReceipt, DeliveryReceipt, Result } from '../turn/turn.ts'
+import type { CallReceipt, DeliveryReceipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { commitOutcome } from './commit.ts'
 import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
@@ -15,8 +15,8 @@ import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import { type Disposition, skip } from './mailbox.ts'
 
-/** The number of attempts for a message that no node has a handler for. They take about a minute. */
-const MAX_UNHANDLED = 13
+/** A message is set aside after this many crashes in a row, because each crash interrupts all other work of its node. */
+const MAX_CRASHES = 8
 /** A claim guards redelivered messages for this long. */
 const REDELIVERY_MS = 60_000
 
@@ -36,7 +36,7 @@ export interface ParkedDelivery {
   readonly failures: number
 }
 
-/** A durable message: from an outbox, or from the stash in the row. It is retried after a failure, and then is a dead letter. */
+/** A durable message: from an outbox, or from the stash in the row. It is retried until it is handled, refused or given up. */
 export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   readonly kind = 'delivery'
   readonly message: EncodedMessage
@@ -44,6 +44,8 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   call: CallReceipt | null = null
   /** Null for a stashed message from the row. */
   readonly #transfer: Transfer | null
+  /** Applies if it ends with a failure. */
+  #deadReason: DeadReason = 'refused'
 
   constructor(
     activation: Activation,
@@ -76,18 +78,25 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     return this
   }
 
+  override get identity(): string | null {
+    const { source, message } = this
+    if (source === null) return message.identity ?? crashKeyOf(this)
+    return `${source.storage}${crashKeyOf(this)}`
+  }
+
   // Waiting for a handler
 
   override get waitingId(): string {
     return crashKeyOf(this) ?? `\0stash/${this.name}`
   }
 
-  /** The last attempts of a mistake need their entity, and so does a call of an engine's outbox. */
+  /** A call of an engine's outbox needs its entity. */
   override get mayBeParked(): boolean {
-    return this.call === null && !this.#hasLiveSender
+    return this.call === null
   }
 
   override discard(failure: Failure): void {
+    this.#deadReason = 'discarded'
     commitOutcome(this, failure)
   }
 
@@ -105,22 +114,11 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
 
   // Failures
 
-  override recover(failure: Failure, cause: FailureCause): Recovery {
-    if (cause === 'unusable-handler') return 'give-up'
-    if (cause === 'no-handler') return this.#isMistake ? 'give-up' : 'await-handler'
-    return this.failures < attemptsAfter(failure.cause) ? 'retry' : 'give-up'
-  }
-
-  /** Whether it has long had no handler although the sending program still runs. Otherwise its handler may be redeployed. */
-  get #isMistake(): boolean {
-    return this.failures >= MAX_UNHANDLED && this.#hasLiveSender
-  }
-
-  get #hasLiveSender(): boolean {
-    const { source } = this
-    const address = this.#transfer?.address
-    if (source === null || address?.origin == null) return false
-    return !source.isInherited && this.activation.type.router.regionOf(address.stream.client) !== undefined
+  override recover(_failure: Failure, cause: FailureCause): Recovery {
+    if (cause !== 'unusable-handler') return cause === 'no-handler' ? 'await-handler' : 'retry'
+    // It would block the message that brings its handler back.
+    this.#deadReason = 'failed'
+    return 'give-up'
   }
 
   // Crashes
@@ -145,19 +143,29 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   }
 
   giveUpIfPoison(record: CrashRecord): boolean {
-    const error = poisonError(record, MAX_ATTEMPTS)
+    const error = poisonError(record, MAX_CRASHES)
     if (error === null) return false
     this.failures = record.count
+    this.#deadReason = 'failed'
     commitOutcome(this, thrown(error))
     return true
   }
 
   // The answer
 
+  override failing(turn: Turn, { cause }: Failure): void {
+    // The outbox of an engine keeps its failed calls itself.
+    if (this.call !== null) return
+    const { shard, type, key } = this.activation
+    const message = { type: type.name, key, name: this.message.name, payload: this.message.payload, trace: undefined }
+    turn.change(shard.deadLetters.changeOf(key, { message }, this.#deadReason, cause))
+  }
+
   override applied(result: Result): void {
     const { activation } = this
     activation.guard?.survived(crashKeyOf(this))
-    // Its id changes with its source.
+    // Its ids change with its source.
+    if (result === 'stashed') this.message.identity = this.identity
     this.endWaiting()
     // The row has the message now, so the sender can delete it.
     if (result === 'stashed' && this.source !== null) activation.gate.release(() => this.answer(NO_ANSWER))
@@ -176,8 +184,8 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     const from = source === undefined ? 'the stash' : pathOf(source.type, source.key)
     const after = failures > 1 ? ` after ${failures} attempts` : ''
     const line = `"${name}" from ${from} to ${path} is a dead letter${after}: ${cause.message}`
-    // A program may reject many messages deliberately, so those warnings are rate-limited. Every other dead letter is a loss.
-    if (failures === 0) type.warn(line, `rejected ${name}`)
+    // A program may refuse many messages, so those warnings are rate-limited.
+    if (this.#deadReason === 'refused') type.warn(line, `rejected ${name}`)
     else type.system.log.warn(line)
     const why = reason === 'unhandled' ? reason : 'rejected'
     type.carrier.deadLetter({ reason: why, target: path, message: name, payload: this.payload() })

@@ -1,8 +1,9 @@
-import { backoffMs, textsOf, toError } from '@troupe/core/internal'
+import { backoffMs, toError } from '@troupe/core/internal'
 import { DEFAULT_RETRY, type GivenUp, slotOf, timeAfter } from '@troupe/strategies/internal'
 import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, isPlain } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
+import { errorTextOf } from '../shard/dead-letters.ts'
 import type { Waiting } from '../shard/waiting-work.ts'
 import { addsData } from '../turn/limits.ts'
 import { nextOccurrence } from '../turn/schedule.ts'
@@ -13,8 +14,6 @@ import { admitGuarded, type Guarded } from './crash-guard.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import { type Disposition, skip } from './mailbox.ts'
-
-const MAX_ERROR_LENGTH = 1_000
 
 /** An alarm that is due, or a job that must start. */
 export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
@@ -73,11 +72,17 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     return this
   }
 
+  /** A retry changes the time of an alarm, and so does each repetition. */
+  override get identity(): string {
+    const { mark, repetition, atMs } = this.alarm
+    return mark === undefined || repetition !== null ? `${this.slot}/${mark}/${atMs}` : mark
+  }
+
   override get waitingId(): string {
     return this.slot
   }
 
-  override get waiting(): Waiting {
+  override get waiting(): Omit<Waiting, 'error'> {
     return { kind: this.role, name: this.name, sinceMs: this.alarm.atMs }
   }
 
@@ -86,14 +91,16 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   }
 
   /** A repeating alarm ends too, or each of its times would wait again. */
-  override discard({ cause }: Failure): void {
-    const { activation, name } = this
-    const { type, path } = activation
+  override discard({ reason, cause }: Failure): void {
+    const { activation, name, alarm } = this
+    const { type, shard, key, path } = activation
     // Report before the save, so that a crash repeats the report instead of losing it.
     type.system.log.warn(`the ${this.title} of ${path} is a dead letter: ${cause.message}`)
-    type.carrier.deadLetter({ reason: 'unhandled', target: path, message: name, payload: this.payload() })
+    const why = reason === 'unhandled' ? reason : 'rejected'
+    type.carrier.deadLetter({ reason: why, target: path, message: name, payload: this.payload() })
     const turn = new Turn<Inbound>()
     turn.setAlarm(this.slot, null)
+    turn.change(shard.deadLetters.changeOf(key, { alarm }, 'discarded', cause))
     startCommit(activation, turn)
     answerWhenSaved(this, null)
   }
@@ -107,6 +114,7 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   }
 
   override applied(result: Result): void {
+    this.endWaiting()
     warnOfRejection(this.activation, this.name, result)
   }
 
@@ -161,12 +169,12 @@ export function commitFailure(activation: Activation, alarm: Alarm, error: Error
 }
 
 /** Adds the failure of an attempt to a turn: the time of the next attempt, or else the message that reports the end. */
-export function addFailure(turn: Turn, { type, key, path }: Activation, alarm: Alarm, error: Error): void {
+export function addFailure(turn: Turn, { type, shard, key, path }: Activation, alarm: Alarm, error: Error): void {
   const { codec, clock } = type
   const { name, id } = alarm
   const { attempts, minMs, maxMs, onGiveUp } = alarm.retry ?? DEFAULT_RETRY
   const failures = alarm.failures + 1
-  const text = String(textsOf(error).message).slice(0, MAX_ERROR_LENGTH)
+  const text = errorTextOf(error)
   const subject = `handler "${name}" of ${path}${id === null ? '' : ` for id "${id}"`}`
   if (failures < attempts) {
     const delayMs = backoffMs(minMs, maxMs, failures - 1)
@@ -181,6 +189,7 @@ export function addFailure(turn: Turn, { type, key, path }: Activation, alarm: A
     // Report before the save, so that a crash repeats the report instead of losing it.
     type.system.log.warn(line, error)
     type.carrier.deadLetter({ reason: 'rejected', target: path, message: name, payload })
+    turn.change(shard.deadLetters.changeOf(key, { alarm: { ...alarm, repetition: null } }, 'failed', error))
     return
   }
   type.warn(line, `given up ${name}`, error)

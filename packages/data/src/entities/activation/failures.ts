@@ -1,6 +1,7 @@
 /* The steps of a message whose turn has failed, or has found no handler. */
 import { backoffMs } from '@troupe/core/internal'
 import type { Failure } from '../format/outcome.ts'
+import { errorTextOf } from '../shard/dead-letters.ts'
 import { LENT_MS, lend } from '../shard/lending.ts'
 import { DISCARDED } from '../shard/waiting-work.ts'
 import { answerWhenSaved, commitOutcome, reject } from './commit.ts'
@@ -22,8 +23,8 @@ export type FailureCause = 'threw' | 'interrupted' | 'no-handler' | 'unusable-ha
  * - `reject`: the failure is its answer.
  * - `give-up`: the same, and a write records that, so that it is not delivered again.
  * - `drop`: it ends without an answer, because the row has the time of its next attempt.
- * - `retry`: it gets another turn, with exponential backoff or after `retryMs`.
- * - `await-handler`: the same, until a deploy brings its handler. The status reports it, and its entity may be evicted.
+ * - `retry`: it gets another turn, with exponential backoff or after `retryMs`, unless an operator has given it up. The status reports it.
+ * - `await-handler`: the same, until a deploy brings its handler. Its entity may be evicted meanwhile.
  */
 export type Recovery = 'reject' | 'give-up' | 'drop' | 'retry' | { readonly retryMs: number } | 'await-handler'
 
@@ -35,9 +36,9 @@ export function turnFailed(message: Inbound, found: Failure, cause: FailureCause
   if (recovery === 'reject') reject(message, failure)
   else if (recovery === 'give-up') commitOutcome(message, failure)
   else if (recovery === 'drop') answerWhenSaved(message, null)
-  else if (recovery === 'retry') retry(message)
+  else if (recovery === 'retry') retryFailed(message, failure)
   else if (recovery === 'await-handler') awaitHandler(message)
-  else retry(message, recovery.retryMs)
+  else retryFailed(message, failure, recovery.retryMs)
 }
 
 /** Lends the shard to a node that has the handler, or else fails the turn. */
@@ -71,8 +72,16 @@ function awaitHandler(message: Inbound): void {
     return void message.discard({ outcome: 'not-sent', reason: 'unhandled', cause: new Error(DISCARDED) })
   const why = 'no node has a handler for it; deploy a program with that handler'
   activation.type.warn(`the ${waiting.kind} "${name}" of ${activation.path} is waiting because ${why}`, name)
-  activation.shard.waiting.add(activation.key, message.waitingId!, waiting)
+  activation.shard.waiting.add(activation.key, message.waitingId!, { ...waiting, error: null })
   retry(message)
+}
+
+function retryFailed(message: Inbound, failure: Failure, delayMs?: number): void {
+  const { activation, name, waiting, waitingId } = message
+  const { shard, key } = activation
+  if (shard.waiting.discard(key, name)) return void message.discard(failure)
+  if (waitingId !== null) shard.waiting.add(key, waitingId, { ...waiting, error: errorTextOf(failure.cause) })
+  retry(message, delayMs)
 }
 
 /** Gives a message another turn later. */

@@ -2,6 +2,7 @@ import type { Caller } from '@troupe/core'
 import type { Origin } from '@troupe/core/hooks/internal'
 import { isOverloaded } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
+import type { AskCounts, Repeatable } from '../api/derived-ids.ts'
 import type { Handler } from '../api/handlers.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
 import type { Awaiting } from '../shard/handler-drain.ts'
@@ -30,7 +31,7 @@ const NEXT_PHASES: Readonly<Record<Phase, readonly Phase[]>> = {
  * A message inside an entity, from its arrival until it is answered. `commit.ts` and `failures.ts` take it through its phases. Each
  * kind of message is a subclass, which overrides the facts and steps where it differs.
  */
-export abstract class Inbound implements Handled {
+export abstract class Inbound implements Handled, Repeatable {
   readonly activation: Activation
   readonly name: string
   /** Messages with the same sender keep their order. */
@@ -53,6 +54,7 @@ export abstract class Inbound implements Handled {
   isQueued = false
   /** `Mailbox.turns` at its arrival. */
   turnsBefore = 0
+  stashedAsks: AskCounts | null = null
   #phase: Phase = 'open'
 
   constructor(activation: Activation, name: string, sender: string, trace?: Uint8Array) {
@@ -109,6 +111,11 @@ export abstract class Inbound implements Handled {
     return null
   }
 
+  /** Whether it waits for a row. All later messages wait too: those of one entity have several senders, and keep their order. */
+  get isLoading(): boolean {
+    return false
+  }
+
   /** Whether it may recreate an entity that was forgotten while it was followed. */
   get recreates(): boolean {
     return true
@@ -123,13 +130,21 @@ export abstract class Inbound implements Handled {
     return null
   }
 
+  get identity(): string | null {
+    return null
+  }
+
+  get isLasting(): boolean {
+    return true
+  }
+
   /** Identifies it in the shard's `WaitingWork`, also after an eviction. Null unless it is durable. */
   get waitingId(): string | null {
     return null
   }
 
-  /** Describes it while it waits for a handler. */
-  get waiting(): Waiting {
+  /** Describes it while it waits for a handler that works. */
+  get waiting(): Omit<Waiting, 'error'> {
     return { kind: 'message', name: this.name, sinceMs: this.activation.type.clock.wall() }
   }
 
@@ -159,6 +174,9 @@ export abstract class Inbound implements Handled {
   /** Called when a `query` handler has returned its answer. */
   queried(): void {}
 
+  /** Called before the commit of a turn that ends it with a failure. */
+  failing(_turn: Turn, _failure: Failure): void {}
+
   /** Called before the row records a result for it. */
   recording(): void {}
 
@@ -177,14 +195,15 @@ export abstract class Inbound implements Handled {
     return 'reject'
   }
 
-  /** Makes it a dead letter, because an operator has given up waiting for its handler. */
+  /** Makes it a dead letter, because an operator has given it up. */
   discard(_failure: Failure): void {}
 
-  /** Called when it has found its handler, or needs none any more. */
-  endWaiting(): void {
+  /** Called when it needs no handler any more. @param isTried true if it has only found one, which may fail again */
+  endWaiting(isTried = false): void {
     const { shard, key } = this.activation
     const id = shard.waiting.isEmpty ? null : this.waitingId
-    if (id !== null) shard.waiting.delete(key, id)
+    if (id === null || (isTried && shard.waiting.get(key, id)?.error !== null)) return
+    shard.waiting.delete(key, id)
   }
 
   /** Called when the row in memory has a turn with a result for it. */

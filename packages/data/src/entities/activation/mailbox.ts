@@ -194,7 +194,8 @@ export class Mailbox {
       }
     this.#isResumed = false
     if (this.#blocked?.size === 0) this.#blocked = null
-    for (let message = this.#queue.shift(); message !== null; message = this.#queue.shift()) {
+    for (let message = this.#queue.first; message?.isLoading === false; message = this.#queue.first) {
+      this.#queue.shift()
       this.discount(message)
       const queue = this.#blocked?.get(message.sender)
       if (queue !== undefined) {

@@ -4,22 +4,23 @@
  *
  * Its write deletes it from the outbox, or marks it there as failed. That write also saves its id, for the copies that are in transit.
  */
-import { isRetryable, textsOf } from '@troupe/core/internal'
+import { isRetryable } from '@troupe/core/internal'
 import type { Change, Settlement } from '../../rows/operations.ts'
 import { scopedId } from '../format/callers.ts'
 import { type Failure, NO_ANSWER, type Outcome } from '../format/outcome.ts'
 import type { EntityRequest } from '../format/region-protocol.ts'
 import { type CallId, decodeCallId, encodeCallId, RequestId } from '../format/request-ids.ts'
+import { errorTextOf } from '../shard/dead-letters.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
-import { MAX_ATTEMPTS } from '../turn/limits.ts'
-import type { Result } from '../turn/turn.ts'
+import { isFailure, type Result } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { Delivery } from './delivery.ts'
 import type { FailureCause, Recovery } from './failures.ts'
 import { type Disposition, skip } from './mailbox.ts'
 
-const MAX_ERROR_LENGTH = 1_000
+/** The attempts for a call without a handler. They take about 13 s. */
+const MAX_UNHANDLED = 8
 
 /** The return addresses of the calls that are not answered yet, by token. A call has several if its relay has moved or timed out. */
 const unanswered = /* @__PURE__ */ new WeakMap<Activation, Map<string, ReturnAddress[]>>()
@@ -40,8 +41,7 @@ export function arriveCall(activation: Activation, request: EntityRequest, id: C
 
 /** Only a full queue fails temporarily. The failed turn of another entity may have had effects, so an operator decides on its retry. */
 export function failureOfCall(type: HostedType, cause: unknown): NonNullable<Settlement['failure']> {
-  const error = String(textsOf(cause as Error).message).slice(0, MAX_ERROR_LENGTH)
-  return { error, isTemporary: type.definition.calls?.kind === 'job' && isRetryable(cause) }
+  return { error: errorTextOf(cause), isTemporary: type.definition.calls?.kind === 'job' && isRetryable(cause) }
 }
 
 class OutboxCall extends Delivery {
@@ -80,7 +80,7 @@ class OutboxCall extends Delivery {
   /** A missing handler must not hold up the later calls to this entity. The outbox keeps the call for a later deploy. */
   override recover(failure: Failure, cause: FailureCause): Recovery {
     if (cause !== 'no-handler' || this.call === null) return super.recover(failure, cause)
-    return this.failures < MAX_ATTEMPTS ? 'retry' : 'give-up'
+    return this.failures < MAX_UNHANDLED ? 'retry' : 'give-up'
   }
 
   #change(result: Result, wallMs: number): Change {
@@ -111,11 +111,6 @@ class OutboxCall extends Delivery {
     for (const address of calls.get(this.#id.token)!) address.answer(answer, this.activation.type.codec)
     calls.delete(this.#id.token)
   }
-}
-
-function isFailure(result: Result | null): result is Failure {
-  const isObject = typeof result === 'object' && result !== null
-  return isObject && !(result instanceof Uint8Array)
 }
 
 /** Whether the call was handled, but its answer could not be stored. Versions before 0.1.0 have stored such outcomes. */

@@ -2,7 +2,7 @@ import type { Caller, Cancellable } from '@troupe/core'
 import { dueAskOf, type Origin } from '@troupe/core/hooks/internal'
 import { isReplied } from '@troupe/core/internal'
 import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
-import { type EntityRequest, packRead, REMEMBERED_MS, TRACKED_ASK } from '../format/region-protocol.ts'
+import { type EntityRequest, isTracked, packRead, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { invitesRetry, type RequestId } from '../format/request-ids.ts'
 import type { RequestRecord } from '../row/deduplication.ts'
 import { refusalAfter } from '../shard/backlog.ts'
@@ -97,14 +97,27 @@ export class Request extends Inbound implements RequestReceipt {
     return this
   }
 
+  /** An id is free again after its handler has thrown, also for another payload. */
+  override get identity(): string {
+    const { id, sender, number, name } = this
+    return id === null ? `${sender}/${number}` : `${id.id}/${name}/${id.digest}`
+  }
+
+  override get isLasting(): boolean {
+    return this.id !== null && this.id.keptMs > REMEMBERED_MS
+  }
+
+  override get isLoading(): boolean {
+    return this.id?.isLoaded === false
+  }
+
   override get tracksChanges(): boolean {
-    return this.id?.isKey === true || this.sent.mode === TRACKED_ASK
+    return this.id?.isKey === true || isTracked(this.sent.mode)
   }
 
   override admit(): Disposition {
     this.#otherChanges = this.activation.changes
     if (this.#isAdmitted) return 'run'
-    if (this.id?.isLoaded === false) return 'wait'
     const { activation, sender } = this
     const { requests } = activation.row
     requests?.sessionOf(sender)?.acknowledge(this.sent.answered)
@@ -133,7 +146,7 @@ export class Request extends Inbound implements RequestReceipt {
   #endWait(): void {
     const { isLoaded, shard } = this.activation
     const isWaiting = this.isQueued && !this.#isAdmitted && this.origin !== null && isLoaded && !shard.isOver
-    if (!isWaiting || this.id?.isLoaded === false || this.duplicates !== null) return
+    if (!isWaiting || this.isLoading || this.duplicates !== null) return
     // There is no time to wait for the storage, and a refusal reveals no state.
     this.refuse(this.#overloaded, answerNow)
   }
@@ -190,7 +203,7 @@ export class Request extends Inbound implements RequestReceipt {
   }
 
   override queried(): void {
-    this.#reportsRead = this.sent.mode === TRACKED_ASK && this.#isFirstTurn && !this.#hasChanged
+    this.#reportsRead = isTracked(this.sent.mode) && this.#isFirstTurn && !this.#hasChanged
   }
 
   override recording(): void {
@@ -205,7 +218,7 @@ export class Request extends Inbound implements RequestReceipt {
   override recover(_failure: Failure, cause: FailureCause): Recovery {
     if (this.id?.isKey === true && this.#hasChanged) return 'give-up'
     // The typed client repeats a request without its user's knowledge, so a handler that has thrown must not run again.
-    return cause === 'threw' && this.id?.isAutomatic === true ? 'give-up' : 'reject'
+    return cause === 'threw' && this.id?.isAutomatic === true && !this.id.isDerived ? 'give-up' : 'reject'
   }
 
   /** A stashed ask or a deferred reply may wait for long, and holds up no other message. */

@@ -24,6 +24,7 @@ import {
 } from '../live/live.ts'
 import { LocalSubscription } from '../live/subscription.ts'
 import type { Carried } from '../routing/pending.ts'
+import { HandlerRun } from './derived-ids.ts'
 import type { EntityTypes, JoinedType } from './types.ts'
 
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
@@ -96,11 +97,20 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     const wrong = wrongOption(all)
     if (wrong !== null) return Promise.reject(wrong)
     const copy = copyOf(payload)
+    const id = all?.id ?? this.derivedIdFor(name)
     const answer: Promise<Reply<P, K>> = this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
-      this.carry(name, copy, ask.actFor(callerIn(all)), { id: all?.id, onRead: this.#sender?.onRead }),
+      this.carry(name, copy, ask.actFor(callerIn(all)), {
+        id,
+        onRead: all?.id === undefined ? this.#sender?.onRead : undefined,
+      }),
     )
     if (all?.id === undefined) this.#sender?.countAsk(this, name, answer)
     return answer
+  }
+
+  /** The id of an ask that an entity's handler makes without one. @internal */
+  derivedIdFor(name: string): string | undefined {
+    return this.#joined?.region.type.runsUsersHandlers === true ? HandlerRun.nextId(this.path, name) : undefined
   }
 
   /** Asks for an HTTP request, whose id must not return with another fingerprint. The payload is not copied. @internal */

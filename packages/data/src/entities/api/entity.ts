@@ -72,7 +72,10 @@ export interface EntityContext<P> extends Context<P> {
    * @throws {InvalidOptionError | KeyspaceLimitError}
    */
   entity<Q>(protocol: Protocol<Q>, key: string): EntityRef<Q>
-  /** As for an actor, but the ask is sent only after earlier turns are saved. An ask to an entity may have an `id`. */
+  /**
+   * As for an actor, but the ask is sent only after earlier turns are saved. An ask to an entity takes effect once, also if this
+   * handler runs again after a failover.
+   */
   ask<Q, K extends MessageName<Q>>(
     ref: Ref<Q>,
     name: K,
@@ -82,8 +85,7 @@ export interface EntityContext<P> extends Context<P> {
    * Sends a message when the current turn is saved, and not at all if it fails. A message to an entity is saved with the turn, and
    * arrives once and in order. One to an actor arrives at most once.
    *
-   * If a message to an entity becomes a dead letter, the event includes the payload, and the log identifies the sender and
-   * the receiver.
+   * While its receiver throws, a message to an entity is retried. If the receiver refuses it, `deadLetters` lists it.
    *
    * @throws {NotSerializableError}
    */

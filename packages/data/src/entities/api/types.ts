@@ -18,6 +18,7 @@ export interface JoinedType {
   readonly polls: LongPolls
   readonly feeds: Feeds
   readonly region: {
+    readonly type: { readonly runsUsersHandlers: boolean }
     /** Finds the actor of an entity that runs on this node. */
     actorOf(key: string): ActorRef<never> | null
     /** Whether a handler or reply in flight on this node waits for the entity with this path. */

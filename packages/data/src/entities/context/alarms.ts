@@ -22,7 +22,7 @@ import { encoded } from '../turn/limits.ts'
 /** Validates the arguments of `ctx.alarm` or `ctx.job`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function alarmOf(
   call: 'ctx.alarm' | 'ctx.job',
-  { type, row }: Activation,
+  { type, row, shard }: Activation,
   name: string,
   time: AlarmTime & AnyAlarmOptions,
   value: unknown,
@@ -40,6 +40,7 @@ export function alarmOf(
     retry: retryOf(call, time),
     failures: 0,
     isRunning: call === 'ctx.job',
+    mark: call === 'ctx.alarm' && type.runsUsersHandlers ? shard.nextVersion() : undefined,
     ...(trace !== undefined && { trace }),
   }
 }

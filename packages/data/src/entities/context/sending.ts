@@ -2,7 +2,6 @@
 import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
 import { abortSignalOf, type PendingAsk } from '@troupe/core/hooks/internal'
 import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
-import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { commitOutcome } from '../activation/commit.ts'
 import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'
@@ -32,7 +31,7 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   const encode = (value = payload): Uint8Array =>
     encoded(activation.row, `the message "${name}"`, () => codec.encode(value, name))
   // Each restart runs the setup, so its durable messages to itself would multiply with each one that fails.
-  const isOwn = isSelf(life, ref) && life.phase !== 'set-up' && hasEncoding(encode)
+  const isOwn = isSelf(life, ref) && life.phase !== 'set-up'
   const to = ref instanceof EntityRef ? ref : isOwn ? { type, key: activation.key } : null
   if (to !== null) {
     const stored = encode(packPayload(payload, caller))
@@ -75,7 +74,8 @@ export function ask(
   // The `load` of a cache may write, which only its user knows.
   const isDeclaredWrite = options?.idempotent === false && !(ref instanceof EntityRef)
   const onRead = isRepeatable || isDeclaredWrite ? undefined : life.onRead
-  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), onRead)
+  const id = options?.id ?? (ref instanceof EntityRef && !isRepeatable ? ref.derivedIdFor(name) : undefined)
+  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), { id, onRead })
   if (!isRepeatable) life.countAsk(ref, name, answer, onRead)
   return answer
 }
@@ -90,9 +90,9 @@ function startAsk(
   life: Life,
   ref: Target,
   name: string,
-  payload?: unknown,
-  options?: EntityAskOptions,
-  onRead?: () => void,
+  payload: unknown,
+  options: EntityAskOptions | undefined,
+  carried: Carried,
 ): Promise<unknown> {
   const { ctx, activation } = life
   const wrong = ref instanceof EntityRef ? wrongOption(options) : null
@@ -102,7 +102,7 @@ function startAsk(
   if (!(ref instanceof ActorRef)) return released(life, () => askOfActor(ref, name, copy, options))
   // The ask starts now, with the deadline of this turn. It is sent when earlier turns are saved.
   const start = (pending: PendingAsk): void =>
-    release(life, () => send(life, ref as ActorRef<never>, name, copy, pending, { id: options?.id, onRead }))
+    release(life, () => send(life, ref as ActorRef<never>, name, copy, pending, carried))
   const waiting = ref instanceof EntityRef ? ref.waitOptionsOf(options) : (options ?? {})
   return askOfActor({ ask: () => activation.type.carrier.ask(ref, name, waiting, start) }, name)
 }
@@ -169,14 +169,4 @@ function release(life: Life, output: () => void): void {
 
 export function checkName(where: string, name: unknown): void {
   if (typeof name !== 'string') throw new InvalidOptionError(where, 'name', 'the name of a message', name)
-}
-
-function hasEncoding(encode: () => Uint8Array): boolean {
-  try {
-    encode()
-    return true
-  } catch (error) {
-    if (error instanceof KeyspaceLimitError) throw error
-    return false
-  }
 }

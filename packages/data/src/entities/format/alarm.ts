@@ -17,6 +17,8 @@ export interface Alarm {
   readonly failures: number
   /** Whether it is a job that starts with each incarnation, whatever its time. */
   readonly isRunning: boolean
+  /** Differs for each call of `ctx.alarm`, see `Repeatable`. Absent for jobs, in workflows and queues, and in the rows of 0.5.0. */
+  readonly mark?: string | undefined
   /** The trace context of `ctx.job`. It is not stored, like that of a durable message. */
   readonly trace?: string
 }
@@ -52,6 +54,7 @@ export type PackedAlarm = readonly [
   retry: PackedRetry | null,
   failures: number,
   isRunning: boolean,
+  mark?: string | undefined,
 ]
 
 /** Whether an alarm has no options. A row stores such alarms in a list of their own. */
@@ -75,12 +78,13 @@ export function declarationId(alarm: Alarm, isAbsolute: boolean): string {
 export function bytesOfAlarm(alarm: Alarm): number {
   const { name, payload, repetition, id, retry } = alarm
   const schedule = repetition === null ? 0 : repetition.pattern.length + 1 + repetition.timeZone.length
-  const bytes = 32 + payload.length + 3 * (name.length + schedule)
+  const bytes = 32 + payload.length + 3 * (name.length + schedule) + (alarm.mark?.length ?? 0)
   return isPlain(alarm) ? bytes : bytes + 80 + 3 * ((id?.length ?? 0) + (retry?.onGiveUp?.length ?? 0))
 }
 
-export function packAlarm({ name, atMs, payload, repetition, id, retry, failures, isRunning }: Alarm): PackedAlarm {
-  return [
+export function packAlarm(alarm: Alarm): PackedAlarm {
+  const { name, atMs, payload, repetition, id, retry, failures, isRunning, mark } = alarm
+  const packed: [...PackedAlarm] = [
     name,
     atMs,
     payload,
@@ -90,9 +94,12 @@ export function packAlarm({ name, atMs, payload, repetition, id, retry, failures
     failures,
     isRunning,
   ]
+  if (mark !== undefined) packed.push(mark)
+  return packed
 }
 
-export function unpackAlarm([name, atMs, payload, repetition, id, retry, failures, isRunning]: PackedAlarm): Alarm {
+export function unpackAlarm(packed: PackedAlarm): Alarm {
+  const [name, atMs, payload, repetition, id, retry, failures, isRunning, mark] = packed
   return {
     name,
     atMs,
@@ -102,6 +109,7 @@ export function unpackAlarm([name, atMs, payload, repetition, id, retry, failure
     retry: retry && unpackRetry(retry),
     failures,
     isRunning,
+    mark,
   }
 }
 

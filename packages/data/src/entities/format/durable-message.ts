@@ -12,6 +12,8 @@ export interface EncodedMessage {
   readonly name: string
   /** The encoded result of `packPayload`. */
   readonly payload: Uint8Array
+  /** Set when it is stashed, and so loses its source. See `Repeatable`. */
+  identity?: string | null
 }
 
 export interface DurableMessage extends EncodedMessage {

@@ -35,11 +35,20 @@ export interface Region {
   $restore: (step: RestoreStep) => void
   /** Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. */
   $indexed: (query: IndexedQuery) => readonly Span[] | false
-  /** Moves some of the work that waits for a handler to the dead letters. @returns the number moved */
+  /** Moves some of the work that lacks a handler, or keeps failing, to the dead letters. @returns the number moved */
   $discard: (filter: WaitingFilter) => number
+  /** Returns when the action is saved: false if the dead letter is gone. Or rejects with {@link MovedError}. */
+  $deadLetter: (action: LetterAction) => boolean
 }
 
-/** Selects work that waits for a handler. */
+export interface LetterAction extends Addressed {
+  /** The entity that the row belongs to. */
+  readonly key: string
+  readonly row: string
+  readonly action: 'retry' | 'remove'
+}
+
+/** Selects work that lacks a handler, or keeps failing. */
 export interface WaitingFilter {
   /** The region's own type, or one that its entities have sent messages to, and that no node has joined. */
   readonly type: string
@@ -124,14 +133,22 @@ export const NOT_STAGED = 'the payload of the request is missing'
 
 /** The origin of a message: `ref.ask`, `ref.tell`, or an outbox. */
 export type Mode =
-  | { readonly kind: 'ask'; readonly id: string | null; readonly fingerprint?: string | undefined }
+  | {
+      readonly kind: 'ask'
+      readonly id: string | null
+      readonly fingerprint?: string | undefined
+      /** Whether its sender needs to know if it has only read: see {@link packRead}. */
+      readonly isTracked?: boolean
+    }
   | { readonly kind: 'tell' }
   | { readonly kind: 'durable'; readonly source: Source }
 
-export const ASK: Mode = { kind: 'ask', id: null }
-/** An ask whose sender needs to know whether it has only read: see {@link packRead}. It is compared by identity. */
-export const TRACKED_ASK: Mode = { kind: 'ask', id: null }
+const ASK: Mode = { kind: 'ask', id: null }
 export const TELL: Mode = { kind: 'tell' }
+
+export function askMode(id: string | null, fingerprint: string | undefined, isTracked: boolean): Mode {
+  return id === null && fingerprint === undefined && !isTracked ? ASK : { kind: 'ask', id, fingerprint, isTracked }
+}
 
 export type PackedRequest = readonly [
   shard: number,
@@ -152,7 +169,6 @@ export type PackedRequest = readonly [
   stagedBytes?: number | null,
   /** Present for an HTTP request: its digest, or empty if it has no id. */
   fingerprint?: string | undefined,
-  /** Present for a {@link TRACKED_ASK}. */
   isTracked?: true,
 ]
 
@@ -180,7 +196,7 @@ export function packRequest(request: EntityRequest): PackedRequest {
     request.stagedBytes,
   ]
   if (mode.kind === 'ask' && mode.fingerprint !== undefined) packed.push(mode.fingerprint)
-  else if (mode === TRACKED_ASK) packed.push(undefined, true)
+  else if (isTracked(mode)) packed.push(undefined, true)
   return packed
 }
 
@@ -199,10 +215,14 @@ export function unpackRequest(packed: PackedRequest): EntityRequest {
     payload: packed[10],
     trace: packed[11],
     settled: packed[12],
-    mode: packed[17] === true ? TRACKED_ASK : unpackMode(packed[13], packed[16]),
+    mode: unpackMode(packed[13], packed[16], packed[17] === true),
     caller: packed[14],
     stagedBytes: packed[15] ?? null,
   }
+}
+
+export function isTracked(mode: Mode): boolean {
+  return mode.kind === 'ask' && mode.isTracked === true
 }
 
 function packMode(mode: Mode): PackedMode {
@@ -210,12 +230,10 @@ function packMode(mode: Mode): PackedMode {
   return mode.kind === 'tell' ? 1 : packSource(mode.source)
 }
 
-function unpackMode(packed: PackedMode, fingerprint: string | undefined): Mode {
-  if (packed === null) return fingerprint === undefined ? ASK : { kind: 'ask', id: null, fingerprint }
+function unpackMode(packed: PackedMode, fingerprint: string | undefined, isTracked: boolean): Mode {
   if (packed === 1) return TELL
-  return typeof packed === 'string'
-    ? { kind: 'ask', id: packed, fingerprint }
-    : { kind: 'durable', source: unpackSource(packed) }
+  if (packed === null || typeof packed === 'string') return askMode(packed, fingerprint, isTracked)
+  return { kind: 'durable', source: unpackSource(packed) }
 }
 
 type PackedRead = readonly [mark: string, number: number, answer: unknown]

@@ -27,6 +27,8 @@ export interface SavedRow {
   readonly sessions: readonly SavedSession[]
   readonly marks: readonly Mark[]
   readonly stashed: readonly EncodedMessage[]
+  /** See `EntityRow`. */
+  readonly hasAutomaticReplies: boolean
   readonly alarms: readonly Alarm[]
   readonly declared: readonly string[]
   readonly deleted: readonly string[]
@@ -97,7 +99,13 @@ type PackedRow = readonly [
   deleted?: readonly string[],
 ]
 
-type PlainAlarm = readonly [name: string, atMs: number, payload: unknown, repetition?: PackedRepetition]
+type PlainAlarm = readonly [
+  name: string,
+  atMs: number,
+  payload: unknown,
+  repetition?: PackedRepetition | undefined,
+  mark?: string,
+]
 
 /** The parts of an entity that preview 2 does not have. */
 type Extension = readonly [
@@ -105,7 +113,8 @@ type Extension = readonly [
   alarms?: readonly PackedAlarm[],
   terms?: readonly string[],
   /** Absent in rows of preview 3. */
-  crashes?: readonly (readonly [key: string, record: CrashRecord])[],
+  crashes?: readonly (readonly [key: string, record: CrashRecord])[] | undefined,
+  hasAutomaticReplies?: true,
 ]
 
 type PackedCollections = readonly [
@@ -127,7 +136,7 @@ type PackedRecord = readonly [
     | readonly ['failure', StoredFailure]
     | readonly ['collapsed']
     | readonly ['mark', type: string, storage: string, from: string, to: string | null, stamp: PackedStamp]
-    | readonly ['stashed', name: string, payload: Uint8Array],
+    | readonly ['stashed', name: string, payload: Uint8Array, identity?: string | null],
 ]
 
 const NO_ROW: PackedRow = [1, null, NONE, NONE, 1, 0, 0]
@@ -181,19 +190,23 @@ function packSessions(sessions: readonly SavedSession[]): PackedRecord[] {
 function packInbox({ marks, stashed }: SavedRow, records: PackedRecord[]): void {
   for (const { type, storage, from, to, stamp, keptUntilMs } of marks)
     records.push([INBOX, 0, keptUntilMs, null, ['mark', type, storage, from, to, packStamp(stamp)]])
-  for (const { name, payload } of stashed) records.push([INBOX, 0, NEVER, null, ['stashed', name, payload]])
+  for (const { name, payload, identity = null } of stashed)
+    records.push([INBOX, 0, NEVER, null, ['stashed', name, payload, identity]])
 }
 
 function packPlainAlarms(alarms: readonly Alarm[], codec: EntityCodec): PlainAlarm[] {
-  return alarms.map(({ name, atMs, payload, repetition }) => {
+  return alarms.map(({ name, atMs, payload, repetition, mark }) => {
     const value = codec.decode(payload)
+    if (mark !== undefined)
+      return [name, atMs, value, repetition === null ? undefined : packRepetition(repetition), mark]
     return repetition === null ? [name, atMs, value] : [name, atMs, value, packRepetition(repetition)]
   })
 }
 
-function packExtension({ collections, alarms, terms, crashes }: SavedRow): Extension | null {
+function packExtension({ collections, alarms, terms, crashes, hasAutomaticReplies }: SavedRow): Extension | null {
   const extended = alarms.filter((alarm) => !isPlain(alarm)).map(packAlarm)
   const packed = collections === null ? undefined : packCollections(collections)
+  if (hasAutomaticReplies) return [packed, extended, terms, crashes === null ? undefined : [...crashes], true]
   if (crashes !== null) return [packed, extended, terms, [...crashes]]
   return packed === undefined && extended.length + terms.length === 0 ? null : [packed, extended, terms]
 }
@@ -213,7 +226,7 @@ export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, cod
   const packed = value === null ? NO_ROW : (codec.decode(value) as PackedRow)
   const [_version, state, records, alarms, stateVersion, lastEvent, keptEvents, declared, garbage, deleted] = packed
   const [_sideVersion, sideRecords = NONE, sideGarbage] = side === null ? [] : (codec.decode(side) as PackedSide)
-  const [collections, extended = NONE, terms = NONE, crashes] = extensionOf(alarms)
+  const [collections, extended = NONE, terms = NONE, crashes, hasAutomaticReplies = false] = extensionOf(alarms)
   const { sessions, marks, stashed } = unpackRecords([...records, ...sideRecords])
   return {
     state: state?.slice() ?? null,
@@ -230,6 +243,7 @@ export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, cod
     garbage: (sideGarbage ?? garbage ?? NONE).map(unpackRange),
     collections: collections === undefined ? null : unpackCollections(collections),
     crashes: crashes === undefined ? null : new Map(crashes),
+    hasAutomaticReplies,
   }
 }
 
@@ -264,8 +278,8 @@ function unpackRecords(records: readonly PackedRecord[]): Pick<SavedRow, 'sessio
       const [_kind, type, storage, from, to, stamp] = more
       marks.push({ type, storage, from, to, stamp: unpackStamp(stamp), keptUntilMs })
     } else if (more?.[0] === 'stashed') {
-      const [_kind, name, payload] = more
-      stashed.push({ name, payload: payload.slice() })
+      const [_kind, name, payload, identity] = more
+      stashed.push({ name, payload: payload.slice(), ...(identity && { identity }) })
     } else {
       const session = sessions.getOrInsertComputed(client, () => ({ client, requests: [], collapsed: null }))
       if (more === undefined) session.requests.push({ number, keptUntilMs, outcome: answer?.slice() ?? null })
@@ -281,9 +295,9 @@ function unpackAlarms(plain: PackedRow[3], extended: readonly PackedAlarm[], cod
   const bySlot = new Map<string, Alarm>()
   for (const alarm of extended.map(unpackAlarm)) bySlot.set(slotOf(alarm), { ...alarm, payload: alarm.payload.slice() })
   // A node of preview 2 may have set an alarm with the name of an extended one, which it thereby replaces.
-  for (const [name, atMs, payload, repetition = null] of plain)
+  for (const [name, atMs, payload, repetition = null, mark] of plain)
     if (name !== null)
-      bySlot.set(name, unpackAlarm([name, atMs, codec.encodeStored(payload), repetition, null, null, 0, false]))
+      bySlot.set(name, unpackAlarm([name, atMs, codec.encodeStored(payload), repetition, null, null, 0, false, mark]))
   return [...bySlot.values()].sort((a, b) => a.atMs - b.atMs)
 }
 

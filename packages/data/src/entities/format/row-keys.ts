@@ -23,7 +23,11 @@ const COLLECTIONS = 'r'
 /** The prefix of the rows of unsorted indexes. */
 const INDEXES = 'i'
 const BESIDE = 'v'
-/** The prefix of side rows. The second character of an event row is the length of its key, which is smaller. */
+/** The prefix of the dead letters that someone has chosen. The second character of an event row, the length of its key, is smaller. */
+export const DEAD_LETTERS: string = `${BESIDE}\u03fd`
+/** The prefix of the other dead letters, which the status reports. */
+export const FAILED_LETTERS: string = `${BESIDE}\u03fe`
+/** The prefix of side rows, which sorts after dead letters. */
 export const SIDE_ROWS: string = `${BESIDE}\u03ff`
 /** The prefix of the outbox, which sorts after side rows. */
 export const OUTBOX: string = `${BESIDE}\u0400`
@@ -81,6 +85,10 @@ export function sideRow(key: string): string {
 
 export function outboxRow(key: string, number: number): string {
   return OUTBOX + key + ordered(number)
+}
+
+export function deadLetterRow(key: string, number: number, hasFailed: boolean): string {
+  return (hasFailed ? FAILED_LETTERS : DEAD_LETTERS) + key + ordered(number)
 }
 
 /** Ids with the same 53-bit hash share a row. */

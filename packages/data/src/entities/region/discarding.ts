@@ -1,4 +1,4 @@
-/* Moves work that waits for a handler to the dead letters, at an operator's request. */
+/* Moves work that lacks a handler, or keeps failing, to the dead letters, at an operator's request. */
 import { AskError, InvalidOptionError } from '@troupe/core'
 import { pause } from '../../time/sleep.ts'
 import { type Region, regionProtocol, type WaitingFilter } from '../format/region-protocol.ts'
@@ -66,14 +66,14 @@ function filterOf(
   own: string,
   { action, type = own, message = null }: Readonly<Record<string, unknown>>,
 ): WaitingFilter {
-  if (action !== 'discard') throw new InvalidOptionError('entities', 'action', '"discard"', action)
+  if (action !== 'discard') throw new InvalidOptionError('entities', 'action', '"discard", "retry" or "remove"', action)
   if (typeof type !== 'string') throw new InvalidOptionError('discard', 'type', 'the name of an entity type', type)
   if (message !== null && typeof message !== 'string')
     throw new InvalidOptionError('discard', 'message', 'the name of a message, an alarm or a job', message)
   return { type, message }
 }
 
-/** One round in one shard. The work takes its usual turn, so it keeps its order, and runs if it has a handler by now. */
+/** One round in one shard. The work takes its usual turn, so it keeps its order, and runs if its handler works by now. */
 export async function discardIn(entities: ShardEntities, filter: WaitingFilter): Promise<number> {
   const { shard } = entities
   const { type, waiting } = shard
@@ -88,7 +88,7 @@ export async function discardIn(entities: ShardEntities, filter: WaitingFilter):
   for (const key of keys) {
     const runner = entities.runnerOf(key)
     for (const [first] of runner.activation.mailbox.blocked)
-      if (first?.phase === 'held' && matches(first) && waiting.hasId(key, first.waitingId ?? '')) first.enter('open')
+      if (first?.phase === 'held' && matches(first) && waiting.get(key, first.waitingId ?? '')) first.enter('open')
     runner.resume()
   }
   const untilMs = type.clock.now() + ROUND_MS

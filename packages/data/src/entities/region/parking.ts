@@ -46,7 +46,7 @@ export class Parking {
     const { key, mailbox, row } = activation
     const queues = mailbox.blocked
     const isWaiting = queues.every(
-      ([first]) => first?.phase === 'held' && first.mayBeParked && waiting.hasId(key, first.waitingId!),
+      ([first]) => first?.phase === 'held' && first.mayBeParked && waiting.get(key, first.waitingId!)?.error === null,
     )
     const messages = queues.flat()
     if (!isWaiting || messages.length !== mailbox.open || mailbox.hasWork) return false
@@ -97,8 +97,8 @@ export class Parking {
       const queued = distinct(this.#parked.get(key)?.queued ?? (runner ? queuedIn(runner.activation) : []))
       const names = new Set(work.flatMap(({ kind, name }) => (kind === 'message' ? name : [])))
       let behind = queued.filter(({ name }) => !names.has(name)).length
-      const view = { type: type.name, key, count: 1, behind: 0 }
-      for (const { kind, name, sinceMs } of work) {
+      for (const { kind, name, sinceMs, error } of work) {
+        const view = { type: type.name, key, count: 1, behind: 0, ...(error !== null && { error }) }
         const ageMs = Math.max(0, Math.round(wallMs - sinceMs))
         if (kind !== 'message') yield { ...view, kind, message: name, ageMs }
         else if (names.delete(name)) {

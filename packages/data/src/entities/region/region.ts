@@ -32,6 +32,7 @@ import {
   type EntityRequest,
   entityAt,
   type IndexedQuery,
+  type LetterAction,
   MovedError,
   NOT_STAGED,
   type OutboxQuery,
@@ -54,6 +55,7 @@ import type { Flushing, HostedType } from '../shard/hosted-type.ts'
 import { canRun } from '../shard/lending.ts'
 import { ReturnAddress } from '../shard/streams.ts'
 import { Claims } from './claims.ts'
+import { actOnLetter } from './dead-letters.ts'
 import { discardIn } from './discarding.ts'
 import { type MemoryLimits, Residents } from './residents.ts'
 import { takeRestoreStep } from './restores.ts'
@@ -179,6 +181,7 @@ export class RegionNode {
       $restore: answered((step, origin) => this.#restore(step, origin)),
       $indexed: answered((query, origin) => this.#indexed(query, origin)),
       $discard: answered((filter, origin) => this.#discard(filter, origin)),
+      $deadLetter: answered((action, origin) => this.#actOnLetter(action, origin)),
       $stage: (slice) => this.#staged.add(slice),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
@@ -312,6 +315,15 @@ export class RegionNode {
   #discard(filter: WaitingFilter, origin: Origin): void {
     Promise.all(Array.from(this.claims.claimed.values(), (entities) => discardIn(entities, filter))).then(
       (counts) => origin.settle(counts.reduce((sum, count) => sum + count, 0)),
+      (error) => origin.fail(error, 'refused'),
+    )
+  }
+
+  #actOnLetter(action: LetterAction, origin: Origin): void {
+    const entities = this.#entitiesFor(action)
+    if (entities === null) return void origin.fail(new MovedError('the entity is on another node'), 'refused')
+    actOnLetter(entities.activationOf(action.key), action).then(
+      (isDone) => origin.settle(isDone),
       (error) => origin.fail(error, 'refused'),
     )
   }

@@ -1,7 +1,7 @@
 import { asGrace } from '@troupe/core/hooks/internal'
 import { internalsOf, type KeyedActor } from '@troupe/core/internal'
 import { BusyTime, type HotKey } from '../../shards/busy-time.ts'
-import { type SuspectView, sumWaiting, type WaitingView } from '../../shards/views.ts'
+import { type DeadLettersView, type SuspectView, sumWaiting, type WaitingView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
@@ -180,7 +180,11 @@ export class Residents {
     return counts
   }
 
-  /** The work for which no node has a handler. */
+  deadLetters(): readonly DeadLettersView[] {
+    return [...this.#shards.values()].flatMap(({ shard }) => shard.deadLetters.view ?? [])
+  }
+
+  /** The work for which no node has a handler, or whose handler keeps failing. */
   waiting(): readonly WaitingView[] {
     const all = [...this.#shards.values()].flatMap(({ parking, shard }) => [
       ...parking.views(),

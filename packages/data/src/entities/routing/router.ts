@@ -8,15 +8,13 @@ import { type Range, rangeAt } from '../../shards/shard-map.ts'
 import { EntityCodec } from '../format/codec.ts'
 import type { DurableMessage, Source } from '../format/durable-message.ts'
 import {
-  ASK,
+  askMode,
   type Claim,
-  type Mode,
   NOT_STAGED,
   packRequest,
   REPEATED_MS,
   type Region,
   TELL,
-  TRACKED_ASK,
   unpackRead,
 } from '../format/region-protocol.ts'
 import { decodeCallId } from '../format/request-ids.ts'
@@ -124,8 +122,7 @@ export class Router {
   /** @param payload a copy that is never mutated */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, { id, fingerprint, onRead }: Carried = {}): void {
     const trace = this.#carrier.traceOf(name, 'ask', to)
-    const plain = onRead === undefined ? ASK : TRACKED_ASK
-    const mode: Mode = (id ?? fingerprint) === undefined ? plain : { kind: 'ask', id: id ?? null, fingerprint }
+    const mode = askMode(id ?? null, fingerprint, onRead !== undefined)
     const message = { key: to.key, name, payload, trace, mode, caller: ask.caller, ask, listener: null, onRead }
     if (this.barrier === null || (id !== undefined && decodeCallId(id) !== null)) this.#add(message)
     else this.barrier.pass(to.key, name, payload, ask, () => this.#add(message))

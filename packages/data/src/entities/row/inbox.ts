@@ -5,6 +5,7 @@ import { positionOf } from '../format/row-keys.ts'
 
 /** The maximum stored size of a mark, or of a stashed message without its name and payload. */
 const ENTRY_BYTES = 160
+const IDENTITY_BYTES = 128
 /** This many marks enlarge a write so little that their release would cost more. */
 const FEW_MARKS = 2
 
@@ -71,5 +72,5 @@ export class Inbox {
 }
 
 export function bytesOfStashed({ name, payload }: EncodedMessage): number {
-  return ENTRY_BYTES + 3 * name.length + payload.length
+  return ENTRY_BYTES + IDENTITY_BYTES + 3 * name.length + payload.length
 }

@@ -17,6 +17,7 @@ import { turnFailed, unhandled } from '../activation/failures.ts'
 import { Query } from '../activation/followers.ts'
 import { type Discount, discountFor, Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
+import { HandlerRun } from '../api/derived-ids.ts'
 import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
 import { Channel } from '../format/channel.ts'
 import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } from '../format/outcome.ts'
@@ -75,6 +76,8 @@ export class Life {
   #turn: Turn<Inbound> | null = null
   /** The open work at the start of the running handler; null unless its message tracks its changes. */
   #workBefore: { readonly open: ReadonlySet<object>; readonly pipes: number } | null = null
+  /** Null unless the running handler may run again. */
+  #handlerRun: HandlerRun | null = null
   /** Few incarnations need these. */
   #background: Background | null = null
   #replies: Replies | null = null
@@ -122,11 +125,6 @@ export class Life {
     const awaiting = { kind, name: message?.name ?? null, activation, awaits, record }
     activation.shard.drain.handlers.started(awaiting)
     return awaiting
-  }
-
-  /** Workflows and queues run the user's code in jobs, and their own handlers may run again. */
-  get #runsUsersHandlers(): boolean {
-    return this.activation.type.definition.calls === undefined
   }
 
   // The setup
@@ -186,7 +184,7 @@ export class Life {
       const isReplaced = handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined
       return unhandled(message, isReplaced ? 'unusable-handler' : 'no-handler')
     }
-    message.endWaiting()
+    message.endWaiting(true)
     if (role === 'job') return this.#startJob(message, handler)
     const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
     if (message.trace === undefined) return inScopeOf(message.origin, run)
@@ -252,7 +250,7 @@ export class Life {
     const isTimed = shard.busy.start()
     let promise: Promise<unknown> | null = null
     try {
-      const result = handler.call(this.handlers, payload)
+      const result = this.#call(message, handler, payload)
       promise = promiseOf(result)
       if (promise === null) return this.#finish(result, false, role)
     } catch (error) {
@@ -260,7 +258,7 @@ export class Life {
     } finally {
       if (isTimed) shard.busy.returned(key, promise)
     }
-    if (this.#phase === 'running' && this.#runsUsersHandlers)
+    if (this.#phase === 'running' && this.activation.type.runsUsersHandlers)
       this.#awaiting = this.#await(role === 'query' ? 'query' : 'handler')
     const finish = (result: unknown): void => {
       if (message?.origin?.remainingMs() === 0) this.#countExpired()
@@ -269,10 +267,17 @@ export class Life {
     return promise.then(finish).catch((error) => this.#abort(error, origin))
   }
 
+  #call(message: Inbound | null, handler: Handler, payload: unknown): unknown {
+    const mayRepeat = message?.receipt != null && this.activation.type.runsUsersHandlers
+    this.#handlerRun = mayRepeat ? new HandlerRun(message) : null
+    if (this.#handlerRun === null) return handler.call(this.handlers, payload)
+    return this.#handlerRun.call(() => handler.call(this.handlers, payload))
+  }
+
   /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */
   #countExpired(): void {
     const { type, key } = this.activation
-    if (this.#runsUsersHandlers) type.countMiss('expired-in-handler', key)
+    if (this.activation.type.runsUsersHandlers) type.countMiss('expired-in-handler', key)
   }
 
   /** Completes the turn of a handler that has returned, and starts its commit. @param isShared whether a task may have run during the handler */
@@ -304,11 +309,12 @@ export class Life {
     if (refusal) return void this.#refuse(refusal)
     if (message !== null && this.#leavesWork(turn.results.get(message)!)) activation.changes++
     if (isQueryAlone && message !== null && turn.results.get(message) instanceof Uint8Array) message.queried()
-    const own = message && this.#runsUsersHandlers ? turn.results.get(message) : undefined
+    const own = message && this.activation.type.runsUsersHandlers ? turn.results.get(message) : undefined
     const isDeferred = own === 'deferred' && !isQuery
     turn.recordsDeferral = isDeferred && activation.shard.drain.isLeaving
     startCommit(activation, turn)
     if (isDeferred || own === 'forwarded') message!.awaiting = this.#await('reply', turn.forward?.path)
+    if (own === 'stashed') message!.stashedAsks = this.#handlerRun?.counts ?? message!.stashedAsks
     this.state?.applied(turn)
     this.#replies?.applied(turn)
     this.#endTurn()
@@ -376,6 +382,7 @@ export class Life {
     this.message = null
     this.origin = null
     this.#ownMessage = null
+    this.#handlerRun = null
     this.isUnchecked = this.#isWorking
   }
 

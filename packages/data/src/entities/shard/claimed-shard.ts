@@ -5,9 +5,10 @@ import { isIn } from '../../rows/ownership.ts'
 import { BusyTime } from '../../shards/busy-time.ts'
 import { bytesOfChange, type WriteResult } from '../../shards/shards.ts'
 import { MovedError, type Region } from '../format/region-protocol.ts'
-import { generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
+import { FAILED_LETTERS, generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
+import { DeadLetters } from './dead-letters.ts'
 import { Deletions } from './deletions.ts'
 import { Drain } from './drain.ts'
 import { EvictionCache } from './eviction-cache.ts'
@@ -76,6 +77,7 @@ export class ClaimedShard {
   readonly alarms: AlarmClock
   readonly busy: BusyTime
   readonly outbox: Outbox
+  readonly deadLetters: DeadLetters
   readonly backlog: Backlog
   /** The time at which the fencing token was last confirmed, in ms of the system's clock. */
   confirmedMs = 0
@@ -100,7 +102,7 @@ export class ClaimedShard {
   #versions = 0
 
   /**
-   * Claims a shard, which fences its previous owner, and reads its side rows and its outbox.
+   * Claims a shard, which fences its previous owner, and reads a page of its dead letters, its side rows and its outbox.
    *
    * @param description see `Shards.claim`
    * @returns rejects if the storage is unreachable
@@ -108,11 +110,12 @@ export class ClaimedShard {
   static async claim(type: HostedType, owner: ShardOwner, number: number, description?: string): Promise<ClaimedShard> {
     const fence = await type.shards.claim(number, description)
     const rows: Row[] = []
-    for (let start = SIDE_ROWS; ;) {
+    for (let start = FAILED_LETTERS; ;) {
       const page = await type.shards.list(number, { start, end: IDS, reverse: false, limit: PAGE_ROWS })
       rows.push(...page.rows)
       if (page.next === null) return new ClaimedShard(type, owner, { number, fence, spans: page.spans }, rows)
-      start = page.next
+      // One page of dead letters is enough for the status.
+      start = page.next.startsWith(FAILED_LETTERS) ? SIDE_ROWS : page.next
     }
   }
 
@@ -134,7 +137,9 @@ export class ClaimedShard {
     this.backlog = new Backlog(type.clock)
     const messages = rows.filter(([row]) => row >= OUTBOX)
     this.outbox = new Outbox(this, messages)
-    for (const [row, { value }] of rows) if (row < OUTBOX) this.evicted.sideRows.set(keyOf(row), value)
+    const letters = rows.filter(([row]) => row < SIDE_ROWS)
+    this.deadLetters = new DeadLetters(this, letters)
+    for (const [row, { value }] of rows) if (row.startsWith(SIDE_ROWS)) this.evicted.sideRows.set(keyOf(row), value)
   }
 
   /** Starts delivering messages and alarms. */

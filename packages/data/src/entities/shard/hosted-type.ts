@@ -9,7 +9,6 @@ import type { Shards } from '../../shards/shards.ts'
 import type { Entity } from '../api/entity.ts'
 import type { EntityTypes } from '../api/types.ts'
 import type { EntityCodec } from '../format/codec.ts'
-import { gateOf } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
 import { OwnLoad } from './own-load.ts'
 
@@ -46,7 +45,6 @@ export class HostedType {
   storage = ''
   /** False once the node is stopping. */
   startsJobs = true
-  hasSeenAutomaticId = false
   /** See `HandlerDrain`. */
   hasSlowHandlers = false
   /** The messages whose handlers have awaited something, or have deferred or forwarded their reply. Queries are left out. */
@@ -82,10 +80,9 @@ export class HostedType {
     return this.definition.wrapsValues === true
   }
 
-  /** Whether the typed HTTP client may have asked its entities. Workflows and queues save no data in such replies. */
-  get mayHaveAutomaticReplies(): boolean {
-    if (this.definition.calls !== undefined) return false
-    return this.hasSeenAutomaticId || this.carrier.access.rulesFor(gateOf(this.name).id) !== null
+  /** Workflows and queues run the user's code in jobs, and their own handlers may run again. */
+  get runsUsersHandlers(): boolean {
+    return this.definition.calls === undefined
   }
 
   get isStopping(): boolean {

@@ -360,7 +360,7 @@ test('an idle entity is not woken again and again for the records of a type that
   t.true((await cluster.bytes('sink')) > 400)
 })
 
-test('a refused message and one that keeps failing are dead letters, and later ones wait behind a failing one (E5)', async (t) => {
+test('a refused message is a dead letter, and later ones wait behind a failing one (E5)', async (t) => {
   let failures = 3
   const picky = (ctx, state) => ({
     push: (item) => {
@@ -373,26 +373,21 @@ test('a refused message and one that keeps failing are dead letters, and later o
   await cluster.ask('x', 'send', ['y', 'first', 'flaky', 'refused', 'poison', 'last'])
   await cluster.world.advance(5_000)
   t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky'])
-  await cluster.world.advance(10_000)
-  t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky', 'last'])
-  t.deepEqual(cluster.deadLetters, ['rejected push /entities/list/y', 'rejected push /entities/list/y'])
-  t.regex(
-    cluster.log.join(),
-    /"push" from \/entities\/list\/x to \/entities\/list\/y is a dead letter after 8 attempts: no poison/,
-  )
+  await cluster.world.advance(60_000)
+  t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky'])
+  t.deepEqual(cluster.deadLetters, ['rejected push /entities/list/y'])
+  t.regex(cluster.log.join(), /"push" from \/entities\/list\/x to \/entities\/list\/y is a dead letter: not that/)
 })
 
-slowTest('a durable message without a handler is a dead letter, unless its program was rolled back (E5)', async (t) => {
-  let isNew = true
+slowTest('a durable message without a handler waits for a deploy, also if its sender still runs (E5)', async (t) => {
+  let isNew = false
   const more = (ctx, state) => ({
     relay: (name) => ctx.tell(ctx.entity(List, 'y'), name, name),
     ...(isNew && { added: (item) => ctx.sleep(1_000).then(() => state.items.push(item)) }),
   })
   const cluster = await EntityCluster.start({ list: list(more) })
-  for (const name of ['mistyped', 'push']) await cluster.ask('x', 'relay', name)
-  await cluster.world.advance(70_000)
-  await cluster.ask('x', 'relay', 'added')
-  isNew = false
+  for (const name of ['push', 'added']) await cluster.ask('x', 'relay', name)
+  await cluster.world.advance(100_000)
   await cluster.restart()
   await cluster.world.advance(100_000)
   t.regex(cluster.log.join(), /the message "added" of \/entities\/list\/y is waiting/)
@@ -400,7 +395,7 @@ slowTest('a durable message without a handler is a dead letter, unless its progr
   await cluster.restart()
   await cluster.world.advance(3_000)
   t.deepEqual(await cluster.ask('y', 'read'), ['push', 'added'])
-  t.deepEqual(cluster.deadLetters, ['unhandled mistyped /entities/list/y'])
+  t.deepEqual(cluster.deadLetters, [])
 })
 
 test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
@@ -502,13 +497,13 @@ test('a repeated id gets a deferred answer that came after its first asker had g
   for (const _ of range(2)) t.is(await cluster.ask('x', 'slow', undefined, { id: 'a' }), 1)
 })
 
-test('a durable message whose turn is beyond a limit is a dead letter after one attempt (E9)', async (t) => {
+test('a durable message whose turn is beyond a limit waits, and its entity answers asks (E9)', async (t) => {
   const cluster = await EntityCluster.start({
     list: list((_, state) => ({ push: (bytes) => state.items.push('x'.repeat(bytes)) })),
   })
   await cluster.ask('x', 'send', ['y', 16_000_000, 1])
   await cluster.world.advance(50)
-  t.deepEqual([await cluster.ask('y', 'read'), cluster.deadLetters], [['x'], ['rejected push /entities/list/y']])
+  t.deepEqual([await cluster.ask('y', 'read'), cluster.deadLetters], [[], []])
 })
 
 slowTest(

@@ -239,6 +239,7 @@ export class Outbox {
   /** Makes dead letters of such messages. @returns their number */
   discard({ type, message: name }: WaitingFilter): number {
     const { system, carrier, codec, name: own } = this.#shard.type
+    const { deadLetters } = this.#shard
     let count = 0
     for (const [entry] of [...this.#waitingEntries()]) {
       const { message, channel, sender } = entry
@@ -248,7 +249,7 @@ export class Outbox {
         `"${letter.message}" from ${pathOf(own, sender)} to ${letter.target} is a dead letter: ${DISCARDED}`,
       )
       carrier.deadLetter({ ...letter, payload: decodePayload(message, codec).payload })
-      this.#remove(entry)
+      this.#remove(entry, deadLetters.changeOf(sender, { message }, 'discarded', new Error(DISCARDED)))
       if (channel.first === null) this.#unjoined.delete(channel)
       count++
     }
@@ -283,7 +284,8 @@ export class Outbox {
     this.#send(channel)
   }
 
-  #remove(entry: OutboxEntry): void {
+  /** @param letter the dead letter that replaces its row */
+  #remove(entry: OutboxEntry, letter?: Change): void {
     const { channel, sender, message, stamp } = entry
     assert(entry.phase === 'saved', 'a message is delivered once, and after it is saved')
     entry.phase = 'delivered'
@@ -295,9 +297,12 @@ export class Outbox {
     const bytes = this.bytesOf(sender) - bytesOfMessage(sender, message)
     if (bytes === 0) this.#bytes.delete(sender)
     else this.#bytes.set(sender, bytes)
-    this.#shard.deletions.add(outboxRow(sender, stamp.number), () => {
+    const row = outboxRow(sender, stamp.number)
+    const saved = (): void => {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
-    })
+    }
+    if (letter === undefined) this.#shard.deletions.add(row, saved)
+    else this.#shard.save({ batch: () => [{ key: row, value: null }, letter], saved, conflicted: () => {} })
     for (const task of entry.asks ?? []) task()
   }
 }

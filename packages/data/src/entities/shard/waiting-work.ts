@@ -5,12 +5,14 @@ import type { Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { firstAble, LENT_MS, lend } from './lending.ts'
 
-/** A durable message, an alarm or a job for which no node has a handler. */
+/** A durable message, an alarm or a job for which no node has a handler, or whose handler keeps failing. */
 export interface Waiting {
   readonly kind: WaitingView['kind']
   readonly name: string
   /** By the wall clock: when an alarm or a job was due, or when this claim has found a message. */
   readonly sinceMs: number
+  /** The text of the latest failure; null if the handler is missing. */
+  readonly error: string | null
 }
 
 /** An operator's order to move waiting work to the dead letters. */
@@ -33,7 +35,7 @@ const RECHECK_MS = 60_000
 const MIN_RECHECK_MS = 1_000
 
 /**
- * The work of one shard that waits for a handler, whether or not its entities are in memory. Nothing of it is stored: each claim finds
+ * The work of one shard that waits for a handler that works, whether or not its entities are in memory. Nothing of it is stored: each claim finds
  * it again, from the alarm index and from the senders' outboxes.
  *
  * A query about a handler runs the setup on every node. So the shard repeats it only for a node that joins, and for a sample.
@@ -65,20 +67,22 @@ export class WaitingWork {
     return this.#work.has(key)
   }
 
-  hasId(key: string, id: string): boolean {
-    return this.#work.get(key)?.has(id) === true
+  get(key: string, id: string): Waiting | undefined {
+    return this.#work.get(key)?.get(id)
   }
 
   /** Whether the other nodes were already asked for this handler. */
   lacks(key: string, name: string): boolean {
-    for (const work of this.#work.get(key)?.values() ?? []) if (work.name === name) return true
+    for (const work of this.#work.get(key)?.values() ?? []) if (work.name === name && work.error === null) return true
     for (const { keys, names } of this.discards) if (keys.has(key) && names.has(name)) return true
     return false
   }
 
   add(key: string, id: string, work: Waiting): void {
     const ofKey = this.#work.getOrInsertComputed(key, () => new Map())
-    if (!ofKey.has(id)) ofKey.set(id, { ...work, foundMs: this.#shard.type.clock.now() })
+    const { sinceMs, foundMs } = ofKey.get(id) ?? { ...work, foundMs: this.#shard.type.clock.now() }
+    ofKey.set(id, { ...work, sinceMs, foundMs })
+    if (work.error !== null) return
     if (this.#timer === null || (key === this.#undecidedKey && this.#repeats === 0)) this.#searchLater()
   }
 
@@ -161,7 +165,7 @@ export class WaitingWork {
     const samples = new Map<string, readonly [string, string]>()
     const others: (readonly [string, string])[] = []
     for (const [key, ofKey] of this.#work)
-      for (const name of new Set(Array.from(ofKey.values(), (work) => work.name)))
+      for (const name of new Set(ofKey.values().flatMap(({ name, error }) => (error === null ? [name] : []))))
         if (!samples.has(name)) samples.set(name, [key, name])
         else if (scope === 'all' || key === this.#undecidedKey) others.push([key, name])
     return [...samples.values(), ...others]

@@ -172,6 +172,17 @@ export class SavedEntities {
     await this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why}`)
   }
 
+  /** The stored rows of all shards from `start` to `end`, exclusive. */
+  async *rows(start: string, end: string): AsyncGenerator<MergedPage['rows'][number], void, undefined> {
+    const first = { start, end, reverse: false, limit: INDEX_PAGE_ROWS }
+    for await (const rows of this.#pages(first, PAGE_ROWS, false, {})) yield* rows
+  }
+
+  /** Repeats a request until its result is not null. @returns rejects with {@link KeyspaceUnavailableError} */
+  untilAnswered<T>(request: () => Promise<T | null>): Promise<T> {
+    return this.#retry({}, request)
+  }
+
   #select(call: string, options: Query): Selection {
     return select(call, this.#type.definition.index ?? {}, options)
   }

@@ -38,7 +38,7 @@ export interface WritePlan {
  * @throws {KeyspaceLimitError}
  */
 export function planWrite(row: EntityRow, turn: Turn, wallMs: number): WritePlan | null {
-  let isSaved = turn.hasEffects || turn.recordsDeferral
+  let isSaved = turn.hasEffects || turn.recordsDeferral || turn.changes !== null
   for (const [{ receipt }, result] of turn.results) isSaved ||= mustSave(receipt, result, turn.isQuery)
   if (!isSaved) return null
   // An entity whose turns have had no effects has no state yet.
@@ -53,8 +53,8 @@ function mustSave(receipt: Receipt | null, result: Result, isQuery: boolean): bo
   if (receipt === null) return false
   switch (receipt.kind) {
     case 'request':
-      // Each read of the typed HTTP client has such an id.
-      if (isQuery && receipt.id?.isAutomatic === true) return result === 'forwarded'
+      // Each read of the typed HTTP client, or of another entity's handler, has such an id.
+      if (receipt.id?.isDerived === true || (isQuery && receipt.id?.isAutomatic === true)) return result === 'forwarded'
       return result === 'forwarded' || (receipt.id !== null && result !== 'stashed')
     case 'delivery':
       return result !== 'stashed' || receipt.source !== null || receipt.call !== null
@@ -67,6 +67,7 @@ function mustSave(receipt: Receipt | null, result: Result, isQuery: boolean): bo
 export function applyEffects(row: EntityRow, turn: Turn, { state, alarms }: WritePlan, write: Write): void {
   if (state !== null) row.stateVersion = turn.stateVersion
   row.alarms = alarms
+  if (turn.changes !== null) write.changes.push(...turn.changes)
   if (turn.isForgotten) return void forget(row)
   if (turn.replacement !== null) {
     forget(row)
@@ -105,7 +106,9 @@ export function recordResults(row: EntityRow, turn: Turn, write: Write | null, l
     }
     if (receipt?.kind !== 'request') continue
     recordRequest(row, receipt, result, write !== null, latestWallMs)
-    if (write !== null) recordId(write, receipt, result, latestWallMs)
+    if (write === null) continue
+    recordId(write, receipt, result, latestWallMs)
+    row.hasAutomaticReplies ||= receipt.id?.isAutomatic === true
   }
   if (write !== null) row.requests?.persistDeferred()
 }

@@ -32,8 +32,6 @@ const SHORT_KEY_LENGTH = 256
 const CALL_BYTES = 16 * 1024
 /** Each write of an entity contains all of its alarms. */
 const MAX_ALARMS = 1_000
-/** These attempts take about 13 s. */
-export const MAX_ATTEMPTS = 8
 
 /** Room in each write for the row's key and fields, the alarm index, and the deletion of some old events. */
 export const RESERVED_BYTES: number = 64 * 1024
@@ -91,6 +89,8 @@ export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, al
 
   rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
   otherBytes += idBytes
+  if (turn.changes !== null)
+    for (const { key, value } of turn.changes) otherBytes += bytesOfChange(key, value?.length ?? 0)
   const writeBytes = rowBytes + otherBytes + RESERVED_BYTES
   check(row, 'the state and the deduplication records', rowBytes, MAX_OWN_ROW_BYTES, 'batch')
   check(row, 'a turn and the deduplication records', writeBytes, maxWriteBytes(writeBytes), 'batch')
@@ -172,13 +172,6 @@ export function checkListed(row: EntityRow, collection: string, rows: number, by
     'value',
     `the result of listing "${collection}" of ${row.path} exceeds 15 MiB; read the rows in pages, with maxBytes or a smaller limit`,
   )
-}
-
-/** The number of attempts for a durable message whose turn fails with this error. */
-export function attemptsAfter(error: Error): number {
-  // A full outbox is backpressure. A value that is too large would fail again.
-  if (error instanceof KeyspaceLimitError) return error.reason === 'batch' ? Infinity : 1
-  return error instanceof NotSerializableError ? 1 : MAX_ATTEMPTS
 }
 
 /** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError | KeyspaceLimitError} */

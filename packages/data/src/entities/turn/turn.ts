@@ -1,13 +1,17 @@
 import type { Change } from '../../rows/operations.ts'
 import type { Alarm } from '../format/alarm.ts'
 import type { DurableMessage, EncodedMessage, Source } from '../format/durable-message.ts'
-import type { Outcome } from '../format/outcome.ts'
+import type { Failure, Outcome } from '../format/outcome.ts'
 import type { RequestId } from '../format/request-ids.ts'
 import type { RowChanges } from '../row/collections.ts'
 import type { RequestRecord } from '../row/deduplication.ts'
 
 /** The result of a turn for a message: an outcome, a later answer, or another turn. */
 export type Result = Outcome | 'deferred' | 'forwarded' | 'stashed'
+
+export function isFailure(result: Result | null): result is Failure {
+  return typeof result === 'object' && result !== null && !(result instanceof Uint8Array)
+}
 
 /** A message that a turn has a result for. */
 export interface Handled {
@@ -73,6 +77,8 @@ export class Turn<M extends Handled = Handled> {
   keptEvents = 0
   /** Messages to entities. */
   messages: DurableMessage[] | null = null
+  /** Changes to rows that are not the user's data, such as dead letters. */
+  changes: Change[] | null = null
   /** Each sends a message to an actor, at most once. */
   tells: (() => void)[] | null = null
   /** Forwards the request of the turn. */
@@ -110,6 +116,11 @@ export class Turn<M extends Handled = Handled> {
   setAlarm(slot: string, alarm: Alarm | null): void {
     this.alarms ??= new Map()
     this.alarms.set(slot, alarm)
+  }
+
+  change(change: Change): void {
+    this.changes ??= []
+    this.changes.push(change)
   }
 
   send(message: DurableMessage): void {
