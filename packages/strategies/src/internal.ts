@@ -19,6 +19,22 @@ export { offerChunks } from './replica-group/operations/chunks.ts'
 export { joinedGroups, operatorOf, runningGroups } from './replica-group/operations/directory.ts'
 export type { GroupState } from './replica-group/operations/group-operator.ts'
 export { eraseGroup } from './replica-group/replica-storage.ts'
+export {
+  ARRAY,
+  bytesOf,
+  DICTIONARY,
+  type Flattening,
+  flatten,
+  isBeyondTree,
+  isRepeat,
+  kindOf,
+  LEAF,
+  MAP,
+  OBJECT,
+  setField,
+  tokensOf,
+  valueOfTokens,
+} from './replica-group/state/graph.ts'
 export { QuorumRegister } from './replication/quorum-register.ts'
 export { type BuiltInReplication, isBuiltIn } from './replication/strategy.ts'
 export {

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
 import { DataCodec } from '@troupe/core/internal'
-import { keyspace } from '@troupe/data'
+import { entities, entity, keyspace } from '@troupe/data'
 import { outbox, postgres, schemaSql } from '@troupe/data/postgres'
 import { noPgBouncer, noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { isSlow } from '@troupe/test-tools/slow-suite'
@@ -655,6 +655,21 @@ slowTest('the index of the manual finds an entity by its key', async (t) => {
     FROM ${schema}.troupe_spaces, generate_series(1, 2000) n; ANALYZE ${schema}.troupe_rows`)
   const plan = await rows(`EXPLAIN SELECT state FROM ${schema}.troupe_entities WHERE type = 'cart' AND key = 'a'`)
   t.regex(JSON.stringify(plan), /by_key/)
+})
+
+slowTest('the views show a shared object in each place, and a cycle as an empty object', async (t) => {
+  const schema = newSchema()
+  const { system } = await nodeOf(t, { schema, views: true })
+  const linked = entity(protocol('linked'), (ctx) => {
+    const state = ctx.state({ first: { n: 1 } })
+    return { link: () => void Object.assign(state, { last: ctx.key === 'cycle' ? state : state.first }) }
+  })
+  const all = entities(system, linked, { shards: 1 })
+  for (const key of ['cycle', 'shared']) await all.get(key).ask('link')
+  t.deepEqual(await rows(`SELECT state FROM ${schema}.troupe_entities WHERE type = 'linked' ORDER BY key`), [
+    { state: { first: { n: 1 }, last: {} } },
+    { state: { first: { n: 1 }, last: { n: 1 } } },
+  ])
 })
 
 slowTest('the views decode every kind of value', async (t) => {

@@ -54,7 +54,7 @@ test('a stored value has its classes after a restart, and one with hidden state 
   const before = await start(runtime, engine)
   for (const [name, [write]] of before.places) {
     const refused = (async () => write({ price: new Price() }))()
-    await t.throwsAsync(within(runtime, refused, 60_000), { message: /Price with hidden state/ }, name)
+    await t.throwsAsync(within(runtime, refused, 60_000), { message: /an instance of Price/ }, name)
     await within(runtime, write(value), 60_000)
   }
   t.deepEqual(before.log, [])

@@ -10,8 +10,8 @@ export type Role = 'query' | 'job' | 'finishing'
 /**
  * Declares a handler of an entity or of a replicated actor as read-only.
  *
- * The turn of an entity then neither encodes nor saves the state, so its cost does not depend on the state's size. Any other effect,
- * such as a `put` or `ctx.tell`, fails the turn. A replicated actor answers on one replica, without an entry in its log.
+ * In an entity, a change of the state or any other effect, such as a `put` or `ctx.tell`, then fails the turn. A replicated actor
+ * answers on one replica, without an entry in its log.
  *
  * ```ts
  * return { page: query((before) => lines.list({ end: before, reverse: true, limit: 50 })) }

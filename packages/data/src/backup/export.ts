@@ -2,6 +2,7 @@ import { DataCodec, temporalTypeOf } from '@troupe/core/internal'
 import { entityAt } from '../entities/format/region-protocol.ts'
 import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/format/row-keys.ts'
+import { treeOf } from '../entities/format/stored-values.ts'
 import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../keyspace/columns/cells.ts'
 import { partsOf } from '../keyspace/columns/column-groups.ts'
 import type { KeyedRow } from '../rows/row.ts'
@@ -94,14 +95,14 @@ class EntityDecoder implements Decoder {
     }
     const { state, stateVersion, collections } = userDataOf(codec.decode(value))
     if (collections !== null) this.#generations.set(key, collections.generation)
-    return state === null ? null : { key, revision, stateVersion, value: codec.decode(state) }
+    return state === null ? null : { key, revision, stateVersion, value: codec.decode(treeOf(state)) }
   }
 
   #rowOf({ key: row, value, revision }: KeyedRow): Line | null {
     const key = keyOf(row)
     const parts = partsOfRow(row)
     if (parts === null || parts.generation !== this.#generations.get(key)) return null
-    return { key, collection: parts.collection, row: parts.key, revision, value: codec.decode(value) }
+    return { key, collection: parts.collection, row: parts.key, revision, value: codec.decode(treeOf(value)) }
   }
 
   *rest(): Generator<Line> {

@@ -242,7 +242,8 @@ test('an entity of events keeps the latest ones, saved with the state, until it 
   t.is(await pay(5), 15)
   world.crash('a')
   await during(world.boot('a'))
-  t.deepEqual(await log(0), [
+  for (const after of [0, 1]) await t.throwsAsync(log(after), { message: /the events \d to 2 of .* are deleted/ })
+  t.deepEqual(await log(2), [
     [3, 3],
     [4, 4],
     [5, 5],

@@ -185,7 +185,7 @@ function build<P>(
   })
   types.joined.set(name, { protocol: definition.id, router, polls, feeds, region, fronts })
   if (space !== null) relayOf(space.lease)?.add(type, space)
-  const saved = new SavedEntities(type)
+  const saved = new SavedEntities(type, runsEntities)
   system.onStop('actors-stopped', `listings of ${name}`, () =>
     saved.stop(new SystemStoppedError(system.name, `list "${name}"`)),
   )
@@ -301,8 +301,8 @@ export class Entities<P> {
   }
 
   /**
-   * Resolves when the indexes cover the entities that were saved before those indexes were added or changed. `timeoutMs` defaults
-   * to 60 s.
+   * Resolves when the indexes cover the entities that were saved before those indexes were added or changed. A query by an index
+   * waits for that by itself. `timeoutMs` defaults to 60 s.
    *
    * @throws {KeyspaceUnavailableError}
    */

@@ -20,6 +20,18 @@ export class RevisionConflictError extends TroupeError {
   }
 }
 
+/** A read of an entity's events would skip some that its option `keep` has deleted. */
+export class EventsDeletedError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.EventsDeletedError')
+  override readonly name = 'EventsDeletedError'
+  readonly code = 'EVENTS_DELETED'
+
+  constructor(path: string, wanted: number, oldest: number) {
+    const wayOut = 'call read() without a number to begin with the oldest event, and omit "keep" to keep all'
+    super(`the events ${wanted} to ${oldest - 1} of ${path} are deleted; ${wayOut}`)
+  }
+}
+
 /** A request exceeds a limit of the keyspace. Nothing was changed. */
 export class KeyspaceLimitError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceLimitError')

@@ -142,8 +142,6 @@ async function* byTime(host: RunHost, filter: RunFilter): Runs {
       : [{ [`by ${attribute[0]}`]: [String(attribute[1]), times] }]
   const { timeoutMs, signal } = filter
   const waiting = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal !== undefined && { signal }) }
-  // Runs of 0.1.0 and earlier are added to the index in the background.
-  await host.runs.indexed(waiting)
   for await (const run of merged(wheres.map((where) => read(host, { ...waiting, where, reverse: true }))))
     if (run.id.startsWith(prefix) && run.id >= start && (end === undefined || run.id < end)) yield run
 }

@@ -3,6 +3,7 @@ import { DEFAULT_RETRY, type GivenUp, slotOf, timeAfter } from '@troupe/strategi
 import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, isPlain } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
+import { decodeValue } from '../format/stored-values.ts'
 import { errorTextOf } from '../shard/dead-letters.ts'
 import type { Waiting } from '../shard/waiting-work.ts'
 import { addsData } from '../turn/limits.ts'
@@ -65,7 +66,7 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   }
 
   override payload(): unknown {
-    return this.activation.type.codec.decode(this.alarm.payload)
+    return decodeValue(this.activation.type.codec, this.alarm.payload)
   }
 
   override get receipt(): AlarmReceipt {
@@ -183,7 +184,7 @@ export function addFailure(turn: Turn, { type, shard, key, path }: Activation, a
     return
   }
   turn.setAlarm(slotOf(alarm), nextOccurrence(alarm, clock.wall()))
-  const payload = codec.decode(alarm.payload)
+  const payload = decodeValue(codec, alarm.payload)
   const line = `${subject} failed (attempt ${failures}); giving up: ${text}`
   if (onGiveUp === null) {
     // Report before the save, so that a crash repeats the report instead of losing it.

@@ -5,6 +5,7 @@ import type { Handler, JobContext } from '../api/handlers.ts'
 import { holdMs, PROVEN_MS, RESUMED } from '../crashes/poison.ts'
 import type { Alarm } from '../format/alarm.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
+import { decodeValue } from '../format/stored-values.ts'
 import { copyOf } from '../format/values.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
@@ -158,7 +159,7 @@ export class Jobs {
     })
     const namer = activation.guard?.namer(slotOf(alarm)) ?? null
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
-    const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
+    const work = (): unknown => handler(decodeValue(activation.type.codec, alarm.payload), context)
     const timeoutMs = alarm.retry?.timeoutMs
     const timeout = (): Error =>
       new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')

@@ -39,15 +39,15 @@ export interface EntityContext<P> extends Context<P> {
    * The state of the entity, as plain data. Mutate it in place. It is saved when a handler ends, before the answer is sent. Call it
    * once, in the setup.
    *
-   * Defaults are saved with the next change, so a read creates no row. When a saved state is loaded, `-0` becomes 0, and an object
-   * from `Object.create(null)` gets a prototype.
+   * Defaults are saved with the next change, so a read creates no row. The state is the same after a load, with its shared objects
+   * and cycles. A turn fails if it stores a value that would not be, such as an instance of a class.
    *
    * @param initial the state of a new entity. It also supplies the fields that a saved state lacks
    * @throws {NewerFormatError} for a state saved by a newer version of the program
    */
   state<S extends object>(initial: S, options?: StateOptions<S>): S
   /**
-   * An event-sourced state. Each event is saved together with the state, and the latest events can be read. Call it in the setup,
+   * An event-sourced state. Each event is saved together with the state, and can be read later. Call it in the setup,
    * instead of `state`.
    *
    * @param apply applies an event to the state
@@ -167,7 +167,7 @@ export interface StateOptions<S> {
 }
 
 export interface EventOptions<S> extends StateOptions<S> {
-  /** The number of latest events that are kept, at most 10,000. Default 1,000. */
+  /** The number of latest events that are kept. Default: all. */
   readonly keep?: number
 }
 
@@ -177,7 +177,11 @@ export interface EntityEvents<S, E> {
   readonly state: Readonly<S>
   /** Applies an event now, and saves it when the current handler ends. */
   add(event: E): void
-  /** The retained events of earlier turns after that number, at most 1,000. Default: from the first one. */
+  /**
+   * The events of earlier turns after that number, at most 1,000. Default: from the oldest one that is kept.
+   *
+   * @returns rejects with the code `EVENTS_DELETED` if `keep` has deleted an event after that number
+   */
   read(after?: number): Promise<readonly NumberedEvent<E>[]>
 }
 

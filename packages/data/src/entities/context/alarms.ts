@@ -15,6 +15,7 @@ import { exposureOf } from '../api/exposure.ts'
 import { handlerOf, roleOf } from '../api/handlers.ts'
 import type { Alarm } from '../format/alarm.ts'
 import type { EntityCodec } from '../format/codec.ts'
+import { decodeValue, encodeValue } from '../format/stored-values.ts'
 import type { AnyProtocol } from '../runner/life.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import { encoded } from '../turn/limits.ts'
@@ -34,7 +35,7 @@ export function alarmOf(
   return {
     name,
     atMs,
-    payload: encoded(row, `the alarm "${name}"`, () => type.codec.encodeStored(value)),
+    payload: encoded(row, `the alarm "${name}"`, () => encodeValue(type, value).slice()),
     repetition,
     id: time.id ?? null,
     retry: retryOf(call, time),
@@ -73,5 +74,13 @@ export function checkHandlers(type: HostedType, alarm: Alarm, handlers: object):
 
 export function pendingOf(alarm: Alarm, codec: EntityCodec): PendingAlarm<AnyProtocol> {
   const { name, id, payload, atMs, repetition, failures, isRunning } = alarm
-  return { name, id, payload: codec.decode(payload), atMs, cron: repetition?.pattern ?? null, failures, isRunning }
+  return {
+    name,
+    id,
+    payload: decodeValue(codec, payload),
+    atMs,
+    cron: repetition?.pattern ?? null,
+    failures,
+    isRunning,
+  }
 }

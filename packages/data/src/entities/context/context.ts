@@ -7,7 +7,7 @@ import {
   type SubscribeOptions,
 } from '@troupe/core'
 import { NoMessageError } from '@troupe/core/hooks/internal'
-import { asDeclined, checkOptions, Forwarded, is, spawnedActor } from '@troupe/core/internal'
+import { asDeclined, checkOptions, Forwarded, is, markReplied, spawnedActor } from '@troupe/core/internal'
 import {
   ALARM_OPTIONS,
   type AlarmTime,
@@ -15,6 +15,7 @@ import {
   type PendingAlarm,
   slotOf,
 } from '@troupe/strategies/internal'
+import { EventsDeletedError } from '../../rows/errors.ts'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
@@ -30,6 +31,7 @@ import type {
 import { EntityRef } from '../api/entity-ref.ts'
 import type { Alarm } from '../format/alarm.ts'
 import { eventNumberOf, eventRow } from '../format/row-keys.ts'
+import { decodeValue, encodeValue } from '../format/stored-values.ts'
 import type { Declaration } from '../runner/declarations.ts'
 import { EntityState } from '../runner/entity-state.ts'
 import type { AnyProtocol, Life } from '../runner/life.ts'
@@ -129,38 +131,45 @@ export class LifeContext {
     return <S extends object, E>(
       initial: S,
       apply: (state: S, event: E) => void,
-      { keep = 1_000, ...options }: EventOptions<S> = {},
+      { keep = Number.POSITIVE_INFINITY, ...options }: EventOptions<S> = {},
     ): EntityEvents<S, E> => {
-      checkOptions('ctx.events', { keep }, { keep: is.integer(1, 10_000) })
+      if (keep !== Number.POSITIVE_INFINITY) checkOptions('ctx.events', { keep }, { keep: is.integer(1) })
       const life = this.#life
       const { type, row } = life.activation
       const state = this.state(initial, options)
       return {
         state,
         add: (event) => {
-          const bytes = encoded(row, 'an event', () => type.codec.encodeStored(event))
+          const bytes = encoded(row, 'an event', () => encodeValue(type, event).slice())
           const turn = life.turnFor('an event')
           apply(state, event)
           turn.events ??= []
           turn.events.push(bytes)
           turn.keptEvents = keep
         },
-        read: (after = 0) => this.#read(after, keep) as Promise<NumberedEvent<E>[]>,
+        read: (after) => this.#read(after, keep) as Promise<NumberedEvent<E>[]>,
       }
     }
   }
 
-  /** The events of earlier turns, read when those are saved. */
-  #read(after: number, keep: number): Promise<NumberedEvent<unknown>[]> {
+  /** The events of earlier turns, read when those are saved. @param after undefined to begin with the oldest one that is kept */
+  #read(after: number | undefined, keep: number): Promise<NumberedEvent<unknown>[]> {
     const { key, row, shard, type } = this.#life.activation
-    const { first = 1, last = 0 } = row.log ?? {}
-    const start = Math.max(first, last - keep + 1, Math.floor(after) + 1)
+    const last = row.log?.last ?? 0
+    const oldest = (): number => Math.max(row.log?.first ?? 1, last - keep + 1)
+    const start = after === undefined ? oldest() : Math.max(1, Math.floor(after) + 1)
     if (!(start <= last)) return Promise.resolve([])
+    if (start < oldest()) return Promise.reject(eventsDeleted(row.path, start, oldest()))
     return released(this.#life, async () => {
       const events: NumberedEvent<unknown>[] = []
       const end = eventRow(key, Math.min(last + 1, start + READ_EVENTS))
-      for await (const [row, { value }] of shard.listings.rows(eventRow(key, start), end))
-        events.push({ number: eventNumberOf(row), event: type.codec.decode(value) })
+      // A later turn may delete events while a task reads them. The page then ends at the gap.
+      for await (const [stored, { value }] of shard.listings.rows(eventRow(key, start), end)) {
+        const number = eventNumberOf(stored)
+        if (number !== start + events.length) break
+        events.push({ number, event: decodeValue(type.codec, value) })
+      }
+      if (events.length === 0 && start < oldest()) throw eventsDeleted(row.path, start, oldest())
       return events
     })
   }
@@ -384,6 +393,11 @@ export class LifeContext {
       life.background.pipes++
     }
   }
+}
+
+/** The text is Troupe's own, so clients may see it. */
+function eventsDeleted(path: string, wanted: number, oldest: number): Error {
+  return markReplied(new EventsDeletedError(path, wanted, oldest))
 }
 
 /** Runs a `ctx.onStop` callback, which comes after the last turn. */

@@ -270,22 +270,18 @@ test('a follower sees a change of rows, and a watcher the end of an entity that 
   t.deepEqual([views, ends], [[[1], [1, 2], []], ['stopped']])
 })
 
-test('a query encodes and saves nothing, also for a follower', async (t) => {
-  let encodings = 0
+test('a query saves nothing, also for a follower', async (t) => {
   const cluster = await EntityCluster.start({
     cell: (ctx) => {
       const state = ctx.state({ n: 7 })
-      state.probe = Object.defineProperty({}, 'field', { enumerable: true, get: () => ++encodings > 0 })
       return { plain: () => state.n, peek: query(() => state.n), slow: query(async () => state.n) }
     },
   })
   await cluster.ask('x', 'plain')
-  const [before, seen] = [encodings, spy(cluster)]
+  const seen = spy(cluster)
   const followed = cluster.ref('x').follow('peek')[Symbol.asyncIterator]().next()
   t.deepEqual([await cluster.ask('x', 'peek'), await cluster.ask('x', 'slow')], [7, 7])
-  t.deepEqual([(await cluster.during(followed)).value, encodings, seen.writes], [7, before, []])
-  await cluster.ask('x', 'plain')
-  t.true(encodings > before)
+  t.deepEqual([(await cluster.during(followed)).value, seen.writes], [7, []])
 })
 
 test('an effect fails the turn of a query (E8)', async (t) => {

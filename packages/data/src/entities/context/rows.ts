@@ -1,11 +1,12 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, lostClassIn } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal'
 import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
 import type { EntityRows, RowRange } from '../api/entity.ts'
 import { placed, storedBound } from '../format/placed-keys.ts'
 import { after, collectionRows, encodedRowKey, type RowKey, rowKeyAt } from '../format/row-keys.ts'
+import { decodeValue, encodeValue } from '../format/stored-values.ts'
 import { overlaid, RowChanges } from '../row/collections.ts'
 import type { Life } from '../runner/life.ts'
 import { checkListed, checkRowKey, checkValue, encoded } from '../turn/limits.ts'
@@ -71,7 +72,7 @@ class Collection {
     const generation = this.#generation
     if (generation === null) return Promise.resolve(undefined)
     const stored = this.#rowOf(generation, key)
-    const decoded = (value: Uint8Array | null): unknown => (value === null ? undefined : type.codec.decode(value))
+    const decoded = (value: Uint8Array | null): unknown => (value === null ? undefined : decodeValue(type.codec, value))
     const unsaved = openTurn?.rows?.changes.get(stored) ?? row.collections?.unsaved.get(stored)
     if (unsaved !== undefined) return Promise.resolve(decoded(unsaved.value))
     return background.untilStop(async () =>
@@ -85,14 +86,8 @@ class Collection {
     this.#checkKey(key)
     const { type, row } = this.#life.activation
     const what = `a row in "${this.#name}"`
-    const bytes = encoded(row, what, () => type.codec.encodeStored(value))
+    const bytes = encoded(row, what, () => encodeValue(type, value).slice())
     checkValue(row, what, bytes)
-    const lost = lostClassIn(value)
-    if (lost !== null)
-      type.warn(
-        `${what} of ${row.path} contains an instance of ${lost}, which is read back without its class; store plain data only`,
-        lost,
-      )
     const changes = this.#change(key, bytes)
     if (typeof key === 'number' && key > this.#lastNumber) changes.lastNumbers.set(this.#name, key)
   }
@@ -145,7 +140,7 @@ class Collection {
         for (const [stored, value] of page) {
           bytes += bytesOfChange(stored, value.length)
           if (bytes > maxBytes && rows.length > 0) return rows
-          rows.push({ key: rowKeyAt(stored, prefix.length), value: type.codec.decode(value) })
+          rows.push({ key: rowKeyAt(stored, prefix.length), value: decodeValue(type.codec, value) })
           checkListed(row, this.#name, rows.length, bytes)
         }
       }

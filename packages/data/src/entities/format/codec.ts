@@ -12,7 +12,7 @@ export class EntityCodec {
     this.#carrier = carrier
   }
 
-  /** Encodes a state, an event or the payload of an alarm: data and refs to entities. @throws {NotSerializableError | FrameTooLargeError} */
+  /** Encodes a tree of data and refs to entities. A user's value needs `encodeValue`. @throws {NotSerializableError | FrameTooLargeError} */
   encodeStored(value: unknown): Uint8Array {
     return this.viewStored(value).slice()
   }

@@ -4,6 +4,7 @@
  */
 import type { Alarm } from './alarm.ts'
 import type { EntityCodec } from './codec.ts'
+import { treeOf } from './stored-values.ts'
 
 /** The payload of an alarm that its handler sets again for each multiple of an interval. */
 export interface Interval {
@@ -19,7 +20,7 @@ const INTERVAL_BYTES = 32
 /** @returns null unless the payload is an `Interval` */
 export function intervalOf({ payload }: Alarm, codec: EntityCodec): number | null {
   if (payload.length > INTERVAL_BYTES || !payload.includes(DOLLAR)) return null
-  return (codec.decode(payload) as Partial<Interval> | null | undefined)?.$everyMs ?? null
+  return (codec.decode(treeOf(payload)) as Partial<Interval> | null | undefined)?.$everyMs ?? null
 }
 
 export function isRecurring(alarm: Alarm, codec: EntityCodec): boolean {

@@ -33,8 +33,11 @@ export interface Region {
   $roster: (report: PackedReport) => PackedSizes
   /** Returns when the step is saved, or rejects with {@link MovedError}. */
   $restore: (step: RestoreStep) => void
-  /** Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. */
-  $indexed: (query: IndexedQuery) => readonly Span[] | false
+  /**
+   * Returns the spans of the claim once their indexes are filled, and false if this node lacks the claim or one of the indexes. Fails
+   * while an entity cannot be indexed.
+   */
+  $indexed: (query: IndexedQuery) => readonly IndexedSpan[] | false
   /** Moves some of the work that lacks a handler, or keeps failing, to the dead letters. @returns the number moved */
   $discard: (filter: WaitingFilter) => number
   /** Returns when the action is saved: false if the dead letter is gone. Or rejects with {@link MovedError}. */
@@ -59,6 +62,11 @@ export interface WaitingFilter {
 export interface IndexedQuery extends Addressed {
   /** The names of the indexes, each with whether it is sorted. */
   readonly indexes: readonly (readonly [name: string, isSorted: boolean])[]
+}
+
+export interface IndexedSpan extends Span {
+  /** The digest of the owner's functions for those indexes. 0.5.0 sends none. */
+  readonly source?: string
 }
 
 export function regionProtocol(type: string): Protocol<Region> {

@@ -19,6 +19,7 @@ import {
 import type { EntityCodec } from './codec.ts'
 import { type EncodedMessage, type PackedStamp, packStamp, type Stamp, unpackStamp } from './durable-message.ts'
 import { loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
+import { hasPatches } from './stored-values.ts'
 
 /** The content of an entity's row. `EntityRow` explains the fields. */
 export interface SavedRow {
@@ -149,7 +150,7 @@ export function encodeRow(row: SavedRow, codec: EntityCodec): Uint8Array {
   const { state, stateVersion, lastEvent, keptEvents, declared, garbage, deleted } = row
   const records = packSessions(row.sessions)
   packInbox(row, records)
-  const alarms: PackedRow[3][number][] = packPlainAlarms(row.alarms.filter(isPlain), codec)
+  const alarms: PackedRow[3][number][] = packPlainAlarms(row.alarms.filter(isInline), codec)
   const extension = packExtension(row)
   if (extension !== null) alarms.push([null, NEVER, extension])
   const fields: unknown[] = [1, state, records, alarms, stateVersion, lastEvent, keptEvents]
@@ -159,7 +160,12 @@ export function encodeRow(row: SavedRow, codec: EntityCodec): Uint8Array {
 
 /** The payloads of alarms are nested deeper in a row than when they were encoded alone. @throws {NotSerializableError} */
 export function checkNesting(alarms: readonly Alarm[], codec: EntityCodec): void {
-  codec.viewStored([packPlainAlarms(alarms, codec)])
+  codec.viewStored([
+    packPlainAlarms(
+      alarms.filter(({ payload }) => !hasPatches(payload)),
+      codec,
+    ),
+  ])
 }
 
 /** The maximum stored size of the user's data in a row. */
@@ -194,6 +200,11 @@ function packInbox({ marks, stashed }: SavedRow, records: PackedRecord[]): void 
     records.push([INBOX, 0, NEVER, null, ['stashed', name, payload, identity]])
 }
 
+/** Whether an alarm is stored with its payload as a part of the row's own tree. */
+function isInline(alarm: Alarm): boolean {
+  return isPlain(alarm) && !hasPatches(alarm.payload)
+}
+
 function packPlainAlarms(alarms: readonly Alarm[], codec: EntityCodec): PlainAlarm[] {
   return alarms.map(({ name, atMs, payload, repetition, mark }) => {
     const value = codec.decode(payload)
@@ -204,7 +215,7 @@ function packPlainAlarms(alarms: readonly Alarm[], codec: EntityCodec): PlainAla
 }
 
 function packExtension({ collections, alarms, terms, crashes, hasAutomaticReplies }: SavedRow): Extension | null {
-  const extended = alarms.filter((alarm) => !isPlain(alarm)).map(packAlarm)
+  const extended = alarms.filter((alarm) => !isInline(alarm)).map(packAlarm)
   const packed = collections === null ? undefined : packCollections(collections)
   if (hasAutomaticReplies) return [packed, extended, terms, crashes === null ? undefined : [...crashes], true]
   if (crashes !== null) return [packed, extended, terms, [...crashes]]

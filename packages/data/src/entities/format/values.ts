@@ -1,21 +1,12 @@
-import { hasPrivateMembers } from '@troupe/core/internal'
-
 /** The depth limit of the codec. A deeper or circular value cannot be encoded. */
 const MAX_DEPTH = 64
 /** The approximate memory of a value without its characters and bytes. */
 const VALUE_BYTES = 16
-const MAX_SEEN = 1_000
 
 /** Deep-copies plain data. Refs, functions and instances of users' classes are not copied, because a copy could break them. */
 export class Copier {
   /** The approximate memory of all copies so far. */
   bytes = 0
-  readonly #copiesInstances: boolean
-
-  /** @param copiesInstances whether objects of classes are copied too, unless they have private members */
-  constructor(copiesInstances = false) {
-    this.#copiesInstances = copiesInstances
-  }
 
   copy<T>(value: T): T {
     try {
@@ -48,17 +39,11 @@ export class Copier {
       this.bytes += value.byteLength
       return value.slice(0)
     }
-    if (this.#copiesInstances && hasOnlyPublicFields(value))
-      return Object.setPrototypeOf(inner({ ...value }), prototype as object)
     if (!ArrayBuffer.isView(value) || value instanceof DataView) return value
     this.bytes += value.byteLength
     // Not `value.slice`, which shares the memory of a Buffer.
     return Uint8Array.prototype.slice.call(value)
   }
-}
-
-function hasOnlyPublicFields(value: object): boolean {
-  return Object.prototype.toString.call(value) === '[object Object]' && !hasPrivateMembers(value)
 }
 
 export function copyOf<T>(value: T): T {
@@ -82,22 +67,6 @@ function bytesLeft(value: unknown, bytes: number, depth: number): number {
     if (left < 0) break
   }
   return left
-}
-
-/** Whether a value references one mutable object twice, among its first 1,000 objects. Decoding turns it into two. */
-export function hasSharedObject(value: object): boolean {
-  let seen: Set<object> | null = null
-  const visit = (outer: object): boolean => {
-    const items = outer instanceof Map || outer instanceof Set ? outer.values() : Object.values(outer)
-    for (const item of items as Iterable<unknown>) {
-      if (typeof item !== 'object' || item === null || !isContainer(item) || Object.isFrozen(item)) continue
-      seen ??= new Set()
-      if (seen.size === MAX_SEEN) return false
-      if (seen.has(item) || (seen.add(item) && visit(item))) return true
-    }
-    return false
-  }
-  return visit(value)
 }
 
 function isContainer(value: object): boolean {

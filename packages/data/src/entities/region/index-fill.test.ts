@@ -31,10 +31,7 @@ async function shop(count, options = {}) {
     starts.length = 0
     await cluster.restart(options.nodes)
   }
-  const countOf = async (where) => {
-    await cluster.during(cluster.entitiesOf().indexed())
-    return cluster.during(cluster.entitiesOf().count({ where }))
-  }
+  const countOf = (where, more) => cluster.during(cluster.entitiesOf().count({ where, ...more }))
   return { cluster, starts, deploy, countOf }
 }
 
@@ -113,20 +110,45 @@ test('a listing skips the index rows that a node of preview 3 has left, and a fi
   t.is(await countOf({ total: {} }), 2)
 })
 
-test('a fill reports the entities that cannot start, and covers them after the next deploy (E8)', async (t) => {
+test('a query fails while its index lacks an entity that cannot start (E8)', async (t) => {
   const { cluster, deploy, countOf } = await shop(3)
   const failingFor = (total) => (ctx) => {
     const migrate = (saved) => (saved.total === total ? saved.missing.field : saved)
     return ctx.state({ total: 0 }, { version: 2, migrate })
   }
   await deploy(BY_TOTAL, failingFor(2))
-  t.is(await countOf({ total: {} }), 2)
+  const SOON = { timeoutMs: 3_000 }
+  await t.throwsAsync(countOf({ total: {} }, SOON), { message: /order\/1 cannot be indexed/ })
   t.regex(cluster.log.join(), /1 entities of "order", such as "1", could not start/)
   await deploy(BY_TOTAL, failingFor(null))
   t.is(await countOf({ total: {} }), 3)
   // A rollback cannot read these states.
   await deploy({ other: () => 1 }, (ctx) => ctx.state({ total: 0 }))
-  t.is(await countOf({ other: 1 }), 0)
+  await t.throwsAsync(countOf({ other: 1 }, SOON), { code: 'KEYSPACE_UNAVAILABLE' })
+})
+
+test('a query waits for a setup that recovers, and an index that throws holds back no other', async (t) => {
+  const { cluster, deploy, countOf } = await shop(3)
+  let isDown = true
+  await deploy(BY_TOTAL, (ctx) => ctx.state(isDown ? null : { total: 0 }))
+  const counted = cluster.entitiesOf().count({ where: { total: {} } })
+  await cluster.world.advance(5_000)
+  isDown = false
+  t.is(await cluster.during(counted), 3)
+  await deploy({ ...BY_TOTAL, odd: ({ total }) => (total === 2 ? total.missing.field : 1) })
+  await t.throwsAsync(countOf({ odd: 1 }, { timeoutMs: 3_000 }), { message: /order\/1 cannot be indexed/ })
+  t.is(await countOf({ total: {} }), 3)
+})
+
+test('a query waits while the nodes that run the entities have another function for its index', async (t) => {
+  const { cluster, deploy } = await shop(2, { nodes: ['a', 'b'], shards: 1 })
+  await deploy(BY_TOTAL)
+  await cluster.ask('0', 'set', 1)
+  const updated = ['a', 'b'].find((node) => cluster.regionOf(node).claims.claimed.size === 0)
+  const index = { total: { sortBy: (state) => 100 * state.total } }
+  cluster.regionOf(updated).type.definition = entity(protocol('order'), () => ({}), { index })
+  const counted = cluster.entitiesOf(undefined, updated).count({ where: { total: 100 }, timeoutMs: 500 })
+  await t.throwsAsync(cluster.during(counted), { message: /must declare the indexes alike/ })
 })
 
 test('indexed rejects while the nodes that run the entities lack the index', async (t) => {

@@ -14,8 +14,9 @@ import type { Outcome } from '../format/outcome.ts'
 import { withHash } from '../format/placed-keys.ts'
 import { after, alarmRow, keyOf, stateRow } from '../format/row-keys.ts'
 import { SORTED } from '../format/sorted-terms.ts'
+import { decodeValue } from '../format/stored-values.ts'
 import { AT_CLAIM, EntityRow } from '../row/entity-row.ts'
-import { areSameTerms, type Indexes, indexNameOf, isSorted, termsOf } from '../row/indexes.ts'
+import { areSameTerms, type Indexes, indexNameOf, isSorted, sourcesOf, termsOf } from '../row/indexes.ts'
 import type { Runner } from '../runner/runner.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import { type Declared, declaredBy } from '../shard/dry-run.ts'
@@ -42,6 +43,8 @@ export class IndexFill {
   readonly #entities: Runners
   readonly #indexes: Indexes
   #filled: Promise<void> | null = null
+  /** The keys of the entities that could not start, or whose state an index function rejects. */
+  readonly #failed = new Set<string>()
   /** The state that the setup declares, read at most once; null if the setup throws. */
   #declared: Declared | null | undefined
 
@@ -58,6 +61,17 @@ export class IndexFill {
     return this.#filled
   }
 
+  /** Waits for the pass, and then retries the entities that some of the indexes may still lack. @returns rejects if one fails again */
+  async complete(indexes: Indexes): Promise<void> {
+    await this.fill()
+    const { type } = this.#shard
+    for (const key of [...this.#failed]) {
+      const row = new EntityRow(type, key, await this.#load(stateRow(key)))
+      if (!this.#mayBeStale(row, indexes) || (await this.#activate(key))) continue
+      throw new Error(`${row.path} cannot be indexed; fix its setup, its migration or the index function (see the log)`)
+    }
+  }
+
   async #fill(): Promise<void> {
     const { type, number } = this.#shard
     if (this.#shard.spans.length === 0) return
@@ -72,21 +86,21 @@ export class IndexFill {
       for await (const rows of this.#batches(SORTED)) await this.#deleteOrphans(rows)
     let read = 0
     let activated = 0
-    const failed: string[] = []
     for await (const rows of this.#batches(stateRow(''))) {
       if (this.#shard.isOver) return
       const saved = rows.map(([row, stored]) => new EntityRow(type, keyOf(row), stored))
       const stale = saved.filter((row) => this.#mayBeStale(row))
       while (stale.length > 0 && (type.shards.growthRefusal?.() ?? null) !== null) await this.#pause()
-      const areIndexed = await Promise.all(stale.map(({ key }) => this.#activate(key)))
-      failed.push(...stale.filter((_, i) => !areIndexed[i]).map(({ key }) => key))
+      await Promise.all(stale.map(({ key }) => this.#activate(key)))
       read += saved.length
       activated += stale.length
     }
     if (this.#shard.isOver) return
-    if (failed.length > 0) {
-      const what = `${failed.length} entities of "${type.name}", such as "${failed[0]}", could not start`
-      return type.warn(`${what}, so an index may lack them; fix their setup or migration, and restart`, 'fill')
+    if (this.#failed.size > 0) {
+      const [first] = this.#failed
+      const what = `${this.#failed.size} entities of "${type.name}", such as "${first}", could not start or be indexed`
+      const wayOut = 'fix their setup, their migration or the index function'
+      return type.warn(`${what}, so queries by an index that may lack them fail; ${wayOut}`, 'fill')
     }
     if (activated > 0) type.system.log.info(`the indexes of "${type.name}" are filled in shard ${number}`)
     if (activated > 0 || read > BATCH)
@@ -99,13 +113,12 @@ export class IndexFill {
   }
 
   /** Whether an activation could change the entity's terms. Those of an index that this program lacks do not count. */
-  #mayBeStale(row: EntityRow): boolean {
+  #mayBeStale(row: EntityRow, indexes: Indexes = this.#indexes): boolean {
     if (row.state === null) return false
-    const indexes = this.#indexes
     const saved = row.terms.filter((term) => Object.hasOwn(indexes, indexNameOf(term)))
     let state: object
     try {
-      state = this.#shard.type.codec.decode(row.state) as object
+      state = decodeValue(this.#shard.type.codec, row.state) as object
       if (!areSameTerms(termsOf(indexes, state, row.key, row.path), saved)) return true
     } catch {
       return true
@@ -117,18 +130,29 @@ export class IndexFill {
     return this.#declared.fields.some((name) => !Object.hasOwn(state, name) && !row.deleted.includes(name))
   }
 
-  /** @returns false if the entity could not start */
+  /** @returns whether the entity is indexed now */
   async #activate(key: string): Promise<boolean> {
+    const isIndexed = await this.#start(key)
+    if (isIndexed) this.#failed.delete(key)
+    else this.#failed.add(key)
+    return isIndexed
+  }
+
+  async #start(key: string): Promise<boolean> {
     if (this.#shard.isOver) return false
     const entities = this.#entities
     const wasInMemory = entities.runners.has(key)
     const runner = entities.runnerOf(key)
     const { activation } = runner
     // A running entity has corrected its terms, and its handler may take long.
-    if (runner.life !== null) return new Promise((resolve) => activation.gate.release(() => resolve(true)))
-    const hasStarted = await new Promise<boolean>((resolve) => runner.enqueue(new Start(runner, resolve)))
+    if (runner.life !== null) {
+      const isIndexed = isIndexable(runner)
+      return new Promise((resolve) => activation.gate.release(() => resolve(isIndexed)))
+    }
+    // It goes first, because the handler of an earlier message may query the index.
+    const isIndexed = await new Promise<boolean>((resolve) => runner.enqueue(new Start(runner, resolve), true))
     if (!wasInMemory && entities.runners.get(key) === runner) entities.evict(runner)
-    return hasStarted
+    return isIndexed
   }
 
   /** Versions without sorted indexes have dropped the terms from an entity, but left their rows. */
@@ -168,10 +192,7 @@ export class IndexFill {
 
 /** A key that the shard owns. */
 function markerOf(shard: ClaimedShard, indexes: Indexes): string {
-  const sources = Object.entries(indexes).map(([name, index]) =>
-    isSorted(index) ? [name, SORTED, String(index.sortBy)] : [name, String(index)],
-  )
-  const text = JSON.stringify([sources.sort(), shard.spans.map(({ from, to }) => [from, to])])
+  const text = JSON.stringify([sourcesOf(indexes), shard.spans.map(({ from, to }) => [from, to])])
   const prefix = `\uffffindexes ${hash32(text)} ${hash32(text, 1)} `
   for (let attempt = 0; attempt < MAX_MARKER_ATTEMPTS; attempt++) {
     const key = prefix + attempt
@@ -180,12 +201,17 @@ function markerOf(shard: ClaimedShard, indexes: Indexes): string {
   return withHash(prefix, Number.parseInt(shard.spans[0]!.from.padEnd(8, '0'), 16))
 }
 
+function isIndexable({ life, activation }: Runner): boolean {
+  return life?.state?.isIndexable(activation) ?? true
+}
+
 /** A message whose turn does nothing. It is answered when the effects of the setup are saved. */
 class Start extends Inbound {
   readonly #runner: Runner
-  readonly #answered: (hasStarted: boolean) => void
+  readonly #answered: (isIndexed: boolean) => void
+  #isIndexable = false
 
-  constructor(runner: Runner, answered: (hasStarted: boolean) => void) {
+  constructor(runner: Runner, answered: (isIndexed: boolean) => void) {
     super(runner.activation, '$index', '$index')
     this.isAwaited = true
     this.#runner = runner
@@ -193,7 +219,9 @@ class Start extends Inbound {
   }
 
   override get ownHandler(): Handler {
-    return () => {}
+    return () => {
+      this.#isIndexable = isIndexable(this.#runner)
+    }
   }
 
   override get recreates(): boolean {
@@ -206,6 +234,6 @@ class Start extends Inbound {
   }
 
   override answer(outcome: Outcome | null): void {
-    this.#answered(outcome instanceof Uint8Array)
+    this.#answered(outcome instanceof Uint8Array && this.#isIndexable)
   }
 }

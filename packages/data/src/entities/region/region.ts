@@ -48,7 +48,7 @@ import {
 } from '../format/region-protocol.ts'
 import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
-import { isSorted } from '../row/indexes.ts'
+import { digestOfSources, indexesNamed, isSorted } from '../row/indexes.ts'
 import { chase } from '../runner/deadlocks.ts'
 import type { Runner } from '../runner/runner.ts'
 import type { Flushing, HostedType } from '../shard/hosted-type.ts'
@@ -308,8 +308,16 @@ export class RegionNode {
     const entities = this.claims.claimed.get(shard)
     const { index: own = {} } = this.type.definition
     const hasAll = indexes.every(([name, sorted]) => Object.hasOwn(own, name) && isSorted(own[name]!) === sorted)
-    if (entities?.shard.fence !== fence || !hasAll) origin.settle(false)
-    else void entities.indexes?.fill().then(() => origin.settle(!entities.shard.isOver && entities.shard.spans))
+    if (entities?.shard.fence !== fence || entities.indexes === null || !hasAll) return void origin.settle(false)
+    const asked = indexesNamed(
+      own,
+      indexes.map(([name]) => name),
+    )
+    const source = digestOfSources(asked)
+    entities.indexes.complete(asked).then(
+      () => origin.settle(!entities.shard.isOver && entities.shard.spans.map((span) => ({ ...span, source }))),
+      (error) => origin.fail(error, 'refused'),
+    )
   }
 
   #discard(filter: WaitingFilter, origin: Origin): void {

@@ -2,7 +2,7 @@
  * An index has one row for each entity with a value. That row is in the entity's shard, and changes in the same write as the state,
  * so an index never lags. A listing asks every shard.
  */
-import { InvalidOptionError } from '@troupe/core'
+import { hash32, InvalidOptionError } from '@troupe/core'
 import { indexRow } from '../format/row-keys.ts'
 import { type IndexValue, SORTED, sortedTerm } from '../format/sorted-terms.ts'
 
@@ -51,6 +51,24 @@ export function checkedValue(where: string, name: string, value: unknown): Index
     typeof value === 'string' ? value.length <= MAX_VALUE_LENGTH : typeof value === 'boolean' || Number.isFinite(value)
   if (!isValid) throw new InvalidOptionError(where, name, VALUES, value)
   return value as IndexValue
+}
+
+/** Some of the indexes, in the order of the names. */
+export function indexesNamed(indexes: Indexes, names: readonly string[]): Indexes {
+  return Object.fromEntries(names.map((name) => [name, indexes[name]!]))
+}
+
+/** The names of indexes, with the source texts of their functions. */
+export function sourcesOf(indexes: Indexes): string[][] {
+  const sources = Object.entries(indexes).map(([name, index]) =>
+    isSorted(index) ? [name, SORTED, String(index.sortBy)] : [name, String(index)],
+  )
+  return sources.sort()
+}
+
+export function digestOfSources(indexes: Indexes): string {
+  const text = JSON.stringify(sourcesOf(indexes))
+  return `${hash32(text)} ${hash32(text, 1)}`
 }
 
 /** An unsorted index and a value, as one string. @throws {InvalidOptionError} */

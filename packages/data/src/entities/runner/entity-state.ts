@@ -1,75 +1,75 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, lostClassIn, NewerFormatError, toError } from '@troupe/core/internal'
+import { checkOptions, is, NewerFormatError, toError } from '@troupe/core/internal'
+import { kindOf, LEAF, OBJECT, setField } from '@troupe/strategies/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { StateOptions } from '../api/entity.ts'
-import { areEqual, Copier, copyOf, hasSharedObject } from '../format/values.ts'
+import { survey } from '../format/storable.ts'
+import { copyOfValue, decodeValue, encodeValue } from '../format/stored-values.ts'
+import { areEqual } from '../format/values.ts'
 import { areSameTerms, termsOf } from '../row/indexes.ts'
 import { encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
 import { misfitOf } from './state-shape.ts'
 
+type Fields = Record<string, unknown>
 type Migrate = (saved: unknown, version: number) => unknown
 
 const NONE: readonly never[] = []
-/** The search for losses walks the whole state. After the first change, it covers about this many bytes per change on average. */
-const SEARCHED_BYTES = 16 * 1024
+/** The objects of a state with at least this many are remembered for the next survey. */
+const MANY_OBJECTS = 256
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
 /** The state object that the handlers of one incarnation mutate in place. */
 export class EntityState {
-  readonly value: Record<string, unknown>
+  readonly value: Fields
   readonly #version: number
   /** The fields that the initial state has, or had when a handler deleted them. */
   #fields: readonly string[]
   /** The encoded state after the last turn. Before the first turn it may differ from the row, because of defaults or a migration. */
   #applied: Uint8Array
-  /** The number of changes before the next search for losses. */
-  #changesToSkip = 0
+  /** The objects of a large state at its last encoding. */
+  #objects: readonly object[] = NONE
 
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
   constructor(activation: Activation, initial: object, options: StateOptions<object>) {
     const { version = 1, migrate } = check(activation, initial, options)
     const { state, stateVersion } = activation.row
     if (state !== null && stateVersion > version) throw newerState(activation, stateVersion, version)
-    const saved = state === null ? null : (activation.type.codec.decode(state) as object)
+    const { type, shard, key } = activation
+    const saved = state === null ? null : (decodeValue(type.codec, state) as Fields)
     const isOld = saved !== null && stateVersion < version && migrate !== undefined
     const current = isOld ? migrated(activation, saved, migrate, version) : saved
     const { deleted } = activation.row
     if (saved !== null && !isOld) warnOfMisfit(activation, saved, initial, version)
-    const defaults = defaultsOf(initial, deleted)
-    const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current, name))
-    // Fields keep their saved order, unless there are new ones.
-    this.value = { ...(isWhole ? null : defaults), ...current }
-    this.#fields = activation.type.fieldsOf([...Object.keys(defaults), ...deleted])
-    this.#restore(activation)
+    const defaults = defaultsOf(activation, initial, deleted)
+    this.#fields = type.fieldsOf([...Object.keys(defaults), ...deleted])
     this.#version = version
+    this.value = current === null ? defaults : withDefaults(current, defaults)
+    // Unsaved fields keep their values over an eviction, because a default may be random or a timestamp.
+    const kept = shard.evicted.takeDefaults(key)
+    if (kept !== null) {
+      const unsaved = decodeValue(type.codec, kept) as Fields
+      if (this.#isSavedIn(activation)) setFields(this.value, unsaved)
+      else this.value = unsaved
+    }
     const bytes = this.#encode(activation).slice()
     this.#applied = state !== null && areEqual(bytes, state) ? state : bytes
-    this.#warnOfLosses(activation)
   }
 
-  /** Restores unsaved fields to their values from before an eviction, because a default may be random or a timestamp. */
-  #restore({ shard, type, key }: Activation): void {
-    const { codec } = type
-    const bytes = shard.evicted.takeDefaults(key)
-    if (bytes === null) return
-    for (const [name, field] of Object.entries(codec.decode(bytes) as object)) {
-      // Keep an equal value: it may have a class, which the decoded one has lost.
-      if (Object.hasOwn(this.value, name) && areEqual(codec.encodeStored(this.value[name]), codec.encodeStored(field)))
-        continue
-      Object.defineProperty(this.value, name, { value: field, writable: true, enumerable: true, configurable: true })
-    }
+  /** Whether the row has a state of this version. */
+  #isSavedIn({ row }: Activation): boolean {
+    return row.state !== null && row.stateVersion === this.#version
   }
 
   /** The encoded fields that are defaults or results of a migration, and are not saved; null if there are none. */
-  unsavedFields({ row, type }: Activation): Uint8Array | null {
-    const { state, stateVersion } = row
-    const { codec } = type
-    if (state === null || stateVersion !== this.#version) return this.#applied
-    if (areEqual(state, this.#applied)) return null
-    const saved = codec.decode(state) as object
-    const fields = Object.entries(codec.decode(this.#applied) as object).filter(([name]) => !Object.hasOwn(saved, name))
-    return fields.length === 0 ? null : codec.encodeStored(Object.fromEntries(fields))
+  unsavedFields(activation: Activation): Uint8Array | null {
+    const { row, type } = activation
+    if (!this.#isSavedIn(activation)) return this.#applied
+    if (areEqual(row.state!, this.#applied)) return null
+    const saved = decodeValue(type.codec, row.state!) as Fields
+    const applied = decodeValue(type.codec, this.#applied) as Fields
+    const fields = Object.entries(applied).filter(([name]) => !Object.hasOwn(saved, name))
+    return fields.length === 0 ? null : encodeValue(type, Object.fromEntries(fields)).slice()
   }
 
   /** Handles another call of `ctx.state`: an entity has one state, which gains the missing fields. @throws {InvalidOptionError} */
@@ -83,7 +83,7 @@ export class EntityState {
         version,
       )
     const wasChanged = this.isChanged(activation)
-    const defaults = defaultsOf(initial, this.#fields)
+    const defaults = defaultsOf(activation, initial, this.#fields)
     Object.assign(this.value, { ...defaults, ...this.value })
     this.#fields = activation.type.fieldsOf([...this.#fields, ...Object.keys(defaults)])
     if (!wasChanged) this.#applied = this.#encode(activation).slice()
@@ -109,7 +109,6 @@ export class EntityState {
     turn.isStateChanged = !areEqual(bytes, this.#applied)
     turn.state = turn.isStateChanged ? bytes.slice() : this.#applied
     turn.stateVersion = this.#version
-    if (turn.isStateChanged) this.#sampleLosses(activation, bytes.length)
     if (!turn.hasEffects) return
     turn.deleted = this.#deleted()
     turn.terms = turn.isForgotten ? NONE : this.#terms(activation)
@@ -130,9 +129,20 @@ export class EntityState {
       return areSameTerms(current, terms) ? null : current
     } catch (error) {
       // A failed setup would leave no handler that could correct the state.
-      const wayOut = 'changes to this entity will fail until you correct the value or the index'
+      const wayOut =
+        'changes to this entity and queries by an index that lacks it will fail until you correct the value or the index'
       type.warn(`${activation.path} cannot be indexed, and ${wayOut}: ${toError(error).message}`, 'index')
       return null
+    }
+  }
+
+  /** Whether the index functions accept the state. */
+  isIndexable(activation: Activation): boolean {
+    try {
+      this.#terms(activation)
+      return true
+    } catch {
+      return false
     }
   }
 
@@ -151,34 +161,28 @@ export class EntityState {
   }
 
   /** @returns a view into a larger buffer */
-  #encode(activation: Activation): Uint8Array {
-    return encoded(activation.row, 'the state', () => activation.type.codec.viewStored(this.value))
+  #encode({ row, type }: Activation): Uint8Array {
+    return encoded(row, 'the state', () => {
+      if (type.wrapsValues) return encodeValue(type, this.value)
+      const surveyed = survey(this.value, this.#objects)
+      this.#objects = surveyed.objects.length < MANY_OBJECTS ? NONE : surveyed.objects
+      return encodeValue(type, this.value, surveyed)
+    })
   }
+}
 
-  #sampleLosses(activation: Activation, stateBytes: number): void {
-    if (this.#changesToSkip > 0 && stateBytes >= SEARCHED_BYTES) {
-      this.#changesToSkip--
-      return
-    }
-    this.#changesToSkip = Math.floor(stateBytes / SEARCHED_BYTES)
-    this.#warnOfLosses(activation)
-  }
+/** Adds the missing fields in place, because a part of the state may refer to its root. */
+function withDefaults(state: Fields, defaults: Fields): Fields {
+  // Fields keep their saved order, unless there are new ones.
+  if (Object.keys(defaults).every((name) => Object.hasOwn(state, name))) return state
+  const all = { ...defaults, ...state }
+  for (const name of Object.keys(state)) delete state[name]
+  setFields(state, all)
+  return state
+}
 
-  #warnOfLosses(activation: Activation): void {
-    if (hasSharedObject(this.value)) {
-      const why =
-        'after an eviction or a restart, the references will point to two separate objects, so store the object once and refer to it by key'
-      activation.type.warn(
-        `the state of ${activation.path} references the same object in two places: ${why}`,
-        'shared object',
-      )
-    }
-    const name = lostClassIn(this.value)
-    if (name === null) return
-    const why =
-      'the instance loses its class and methods after a restart, and may be shared between keys, so store plain data only'
-    activation.type.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
-  }
+function setFields(state: Fields, fields: Fields): void {
+  for (const [name, field] of Object.entries(fields)) setField(state, name, field)
 }
 
 function warnOfMisfit({ type, row, path }: Activation, saved: object, initial: object, version: number): void {
@@ -191,26 +195,33 @@ function warnOfMisfit({ type, row, path }: Activation, saved: object, initial: o
   type.warn(`the saved state of ${path} does not fit its initial state: ${misfit}; ${remedy}`, 'misfit')
 }
 
-/** A copy of the initial state without some fields. */
-function defaultsOf(initial: object, without: readonly string[]): Record<string, unknown> {
-  const fields: Record<string, unknown> = { ...initial }
+/** A copy of the initial state without some fields. @throws {NotSerializableError} */
+function defaultsOf({ row }: Activation, initial: object, without: readonly string[]): Fields {
+  const fields = encoded(row, 'the initial state', () => copyOfFields(initial))
   for (const name of without) delete fields[name]
-  return new Copier(true).copy(fields)
+  return fields
+}
+
+/** The root may be an instance of a class that only declares fields. @throws {NotSerializableError} */
+function copyOfFields(root: object): Fields {
+  const prototype: object | null = Object.getPrototypeOf(root)
+  const isBare = prototype === null || (kindOf(prototype) === OBJECT && Reflect.ownKeys(prototype).length === 1)
+  return copyOfValue(isBare ? { ...root } : root) as Fields
 }
 
 /** @returns the fields of the new state @throws {InvalidOptionError} and what `migrate` throws */
-function migrated(activation: Activation, saved: object, migrate: Migrate, version: number): object {
+function migrated(activation: Activation, saved: object, migrate: Migrate, version: number): Fields {
   const { path, row, type } = activation
   const which = `${path} (version ${row.stateVersion} to ${version})`
   let result: unknown
   try {
-    result = copyOf(migrate(saved, row.stateVersion))
+    result = migrate(saved, row.stateVersion)
   } catch (error) {
     const consequence = 'the state is unchanged, and requests to this key will fail until you fix the migration'
     type.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
     throw error
   }
-  if (isFields(result)) return result
+  if (isFields(result)) return encoded(row, 'the migrated state', () => copyOfFields(result))
   if (result instanceof Promise) result.catch(() => {})
   const expected = 'a synchronous function that returns the new state as an object, or {} to discard the saved one'
   throw new InvalidOptionError(`ctx.state of ${path}`, 'migrate', expected, result)
@@ -225,17 +236,12 @@ function check(activation: Activation, initial: object, options: StateOptions<ob
       'an object with fields, such as { items: [] }',
       initial,
     )
-  const name = lostClassIn(initial)
-  if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
-    activation.type.warn(
-      `ctx.state of ${activation.path} saves only the fields of the ${name} instance, not its methods`,
-      name,
-    )
   return options
 }
 
 function isFields(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise)
+  if (typeof value !== 'object' || value === null || kindOf(value) === LEAF) return false
+  return !(Symbol.iterator in value) && !(value instanceof Promise)
 }
 
 function newerState({ path }: Activation, saved: number, known: number): NewerFormatError {

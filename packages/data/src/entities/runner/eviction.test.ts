@@ -272,18 +272,6 @@ withAnyIdleMs('an alarm of the set-up comes although its time is computed from t
   t.is(rung, 1)
 })
 
-test('a state with one object in two places is a warning, because a load separates them (E8)', async (t) => {
-  const cell = (ctx) => {
-    const state = ctx.state({ bySeat: {}, queue: [] })
-    return { hold: (seat) => state.queue.push({ seat }), index: () => void Object.assign(state.bySeat, state.queue) }
-  }
-  const cluster = await EntityCluster.start({ cell })
-  await cluster.ask('x', 'hold', 1)
-  t.deepEqual(cluster.log, [])
-  await cluster.ask('x', 'index')
-  t.regex(cluster.log.join(), /the state of \/entities\/cell\/x references the same object in two places/)
-})
-
 test('entities that crowd a filling heap are evicted early, and others stay', async (t) => {
   const setUps = { large: 0, small: 0 }
   const typeOf = (name) => (ctx) => {

@@ -175,8 +175,9 @@ export class Life {
     if (message.recreates) this.#declareHeldAlarms()
     const handler = message.ownHandler ?? this.#handlerOf(message.name)
     const role = handler && roleOf(handler)
-    if (this.#turn !== null || (message instanceof Query && role !== 'query' && this.hasChanges())) {
-      // These effects do not belong to the message, and a followed message would be blamed for them.
+    const mustOnlyRead = role === 'query' ? activation.type.runsUsersHandlers : message instanceof Query
+    if (this.#turn !== null || (mustOnlyRead && this.hasChanges())) {
+      // These effects do not belong to the message, and a query or a followed message would be blamed for them.
       this.runner.enqueue(message, true)
       return this.#run(null, noop, undefined, null)
     }
@@ -205,7 +206,8 @@ export class Life {
       return undefined
     }
     this.#declareHeldAlarms()
-    if (this.isSmallTurnDue(true)) this.#run(null, noop, undefined, null)
+    const mustOnlyRead = roleOf(handler) === 'query' && activation.type.runsUsersHandlers
+    if (this.isSmallTurnDue(true) || (mustOnlyRead && this.hasChanges())) this.#run(null, noop, undefined, null)
     if (this.isOver) return origin?.abandoned('stopped')
     this.#ownMessage = { name, payload }
     return this.#run(origin && new DirectAsk(activation, name, payload, origin), handler, payload, origin)
@@ -293,7 +295,7 @@ export class Life {
     // The turn of a query also carries the changes of a task that ran meanwhile, and those behind a reply that was settled.
     const isQuery = role === 'query'
     const isQueryAlone = isQuery && !isShared && turn.results.size <= (message === null ? 0 : 1)
-    if (isQueryAlone && !turn.isReadOnly)
+    if (isQueryAlone && (!turn.isReadOnly || (activation.type.runsUsersHandlers && this.hasChanges())))
       throw new InvalidOptionError(
         `query of ${activation.path}`,
         'handler',

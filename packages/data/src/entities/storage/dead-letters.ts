@@ -5,6 +5,7 @@ import { type DeadReason, decodeLetter, nameOfWork } from '../format/dead-letter
 import { decodePayload } from '../format/durable-message.ts'
 import { type LetterAction, MOVED } from '../format/region-protocol.ts'
 import { DEAD_LETTERS, keyOf, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
+import { decodeValue } from '../format/stored-values.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import type { SavedEntities } from './saved-entities.ts'
 
@@ -59,7 +60,8 @@ export class DeadLetterStore {
       const { work, reason, error, atMs } = decodeLetter(value)
       if (atMs > untilMs) continue
       const { type, key } = 'message' in work ? work.message : { type: ownType, key: keyOf(row) }
-      const payload = 'message' in work ? decodePayload(work.message, codec).payload : codec.decode(work.alarm.payload)
+      const payload =
+        'message' in work ? decodePayload(work.message, codec).payload : decodeValue(codec, work.alarm.payload)
       const retry = (): Promise<boolean> => this.#act(row, 'retry')
       const remove = (): Promise<boolean> => this.#act(row, 'remove')
       yield { type, key, name: nameOfWork(work), payload, reason, error, atMs, retry, remove }

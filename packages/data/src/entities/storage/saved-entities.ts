@@ -1,5 +1,5 @@
-import type { AskOptions } from '@troupe/core'
-import { Attempt, checkOptions, is, type SavedActor } from '@troupe/core/internal'
+import { AskError, type AskOptions } from '@troupe/core'
+import { Attempt, checkOptions, is, type SavedActor, toError } from '@troupe/core/internal'
 import { capacity } from '../../embedded/capacity/capacity.ts'
 import { ALL_POSITIONS, MergedListing } from '../../keyspace/client/merged-listing.ts'
 import type { MergedPage } from '../../keyspace/client/pages.ts'
@@ -11,13 +11,15 @@ import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import { pause } from '../../time/sleep.ts'
 import { pendingOf } from '../context/alarms.ts'
 import { storedBound } from '../format/placed-keys.ts'
+import type { IndexedSpan } from '../format/region-protocol.ts'
 import { after, collectionRows, generationRows, keyOf, partsOfRow, positionOf, stateRow } from '../format/row-keys.ts'
+import { decodeValue, treeOf } from '../format/stored-values.ts'
 import { EntityRow } from '../row/entity-row.ts'
-import { isSorted } from '../row/indexes.ts'
+import { digestOfSources, type Indexes, indexesNamed, isSorted } from '../row/indexes.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 import { type Condition, cursorOf, type Query, type Selection, select } from './selection.ts'
 
-/** `timeoutMs` applies to each page of the listing, and defaults to 60 s. */
+/** `timeoutMs` applies to the wait for a new index and to each page of the listing, and defaults to 60 s. */
 export interface EntityListOptions extends KeyRange, AskOptions {
   /**
    * Only entities with this value in one index: `{ status: 'running' }`. A sorted index also takes a range, `{ total: { gte: 100 } }`,
@@ -98,10 +100,12 @@ const SHOWN = 20
 /** Reads the entities of one type from the storage, on any node and without starting them. */
 export class SavedEntities {
   readonly #type: HostedType
+  readonly #runsEntities: boolean
   readonly #stopped = new AbortController()
 
-  constructor(type: HostedType) {
+  constructor(type: HostedType, runsEntities: boolean) {
     this.#type = type
+    this.#runsEntities = runsEntities
   }
 
   /** Fails all current and future reads. */
@@ -112,7 +116,8 @@ export class SavedEntities {
   async *list(range: string | EntityListOptions): AsyncGenerator<ListedEntity<unknown>, void, undefined> {
     if (typeof range !== 'string') checkOptions('list', range, OPTIONS)
     const options: Bounded = withoutPrefix('list', range)
-    for await (const { entity } of this.#entities(this.#select('list', options), options)) yield this.#listed(entity)
+    for await (const { entity } of this.#entities(await this.#select('list', options), options))
+      yield this.#listed(entity)
   }
 
   async page(range: EntityPageOptions): Promise<EntityPage<unknown>> {
@@ -121,7 +126,7 @@ export class SavedEntities {
     const { limit = PAGE_ENTITIES } = options
     const found: Found[] = []
     // One more entity shows whether a page follows.
-    for await (const one of this.#entities(this.#select('page', options), { ...options, limit: limit + 1 }))
+    for await (const one of this.#entities(await this.#select('page', options), { ...options, limit: limit + 1 }))
       found.push(one)
     const items = found.slice(0, limit).map(({ entity }) => this.#listed(entity))
     return { items, cursor: found.length > limit ? cursorOf(found[limit - 1]!.row) : null }
@@ -131,7 +136,7 @@ export class SavedEntities {
     checkOptions('count', range, OPTIONS)
     const options: Bounded = withoutPrefix('count', range)
     const { limit = Number.POSITIVE_INFINITY } = options
-    const selection = this.#select('count', options)
+    const selection = await this.#select('count', options)
     const { start, end } = selection
     let count = 0
     if (!selection.isIndex) {
@@ -147,29 +152,41 @@ export class SavedEntities {
     return Math.min(count, limit)
   }
 
-  /** Waits until an owner has filled the indexes of this program at each position. During a restore or a transfer, some have no owner. */
   async indexed(options: AskOptions): Promise<void> {
     checkOptions('indexed', options, WAITING)
-    const { definition, router, name } = this.#type
-    const indexes = Object.entries(definition.index ?? {}).map(([name, index]) => [name, isSorted(index)] as const)
-    if (indexes.length === 0) return
-    const filledIn = async (shard: number): Promise<readonly Span[] | false> => {
+    const { index = {} } = this.#type.definition
+    if (Object.keys(index).length > 0) await this.#untilFilled(index, options)
+  }
+
+  /** Waits until an owner has filled the indexes at each position. During a restore or a transfer, some positions have no owner. */
+  async #untilFilled(wanted: Indexes, options: AskOptions): Promise<void> {
+    const { router, name, wrapsValues } = this.#type
+    const indexes = Object.entries(wanted).map(([name, index]) => [name, isSorted(index)] as const)
+    // A program that runs no entities may be built differently, and so have other texts for the same functions.
+    const own = this.#runsEntities ? [digestOfSources(wanted)] : []
+    let failure: Error | null = null
+    const filledIn = async (shard: number): Promise<readonly IndexedSpan[] | false> => {
       const claim = router.claimOf(shard)
-      return claim !== null && (await claim.region.ask('$indexed', { shard, fence: claim.fence, indexes }))
+      if (claim === null) return false
+      return claim.region.ask('$indexed', { shard, fence: claim.fence, indexes }).catch((error) => {
+        if (error instanceof AskError && error.reason === 'refused') failure = toError(error.cause)
+        return false
+      })
     }
     const read = async (): Promise<true | null> => {
-      const { layout } = router
-      const shards = new Set(layout.ranges.map(({ shard }) => shard))
-      const answers = await Promise.allSettled([...shards].map(filledIn))
-      const filled = answers.map((answer) => answer.status === 'fulfilled' && answer.value)
+      const shards = new Set(router.layout.ranges.map(({ shard }) => shard))
+      const filled = await Promise.all([...shards].map(filledIn))
       const spans = filled.flatMap((answer) => answer || [])
-      if (!filled.includes(false) && leaveNoGap(spans)) return true
+      // In a rolling update, an index may have two meanings. Those of workflows keep theirs in all releases.
+      const sources = new Set([...own, ...spans.flatMap(({ source }) => source ?? [])])
+      if (!filled.includes(false) && leaveNoGap(spans) && (wrapsValues || sources.size <= 1)) return true
       router.askForClaims()
       return null
     }
-    const why =
-      'a large shard may need a longer timeoutMs, and all nodes that run the entities must declare the indexes'
-    await this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why}`)
+    const usual =
+      'a large shard may need a longer timeoutMs, and all nodes that run the entities must declare the indexes alike'
+    const why = (): string => failure?.message ?? router.problem() ?? usual
+    await this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why()}`)
   }
 
   /** The stored rows of all shards from `start` to `end`, exclusive. */
@@ -183,12 +200,16 @@ export class SavedEntities {
     return this.#retry({}, request)
   }
 
-  #select(call: string, options: Query): Selection {
-    return select(call, this.#type.definition.index ?? {}, options)
+  /** The rows of a query, once its index is complete. */
+  async #select(call: string, options: Query & AskOptions): Promise<Selection> {
+    const { index = {} } = this.#type.definition
+    const selection = select(call, index, options)
+    if (selection.isIndex) await this.#untilFilled(indexesNamed(index, Object.keys(options.where!)), options)
+    return selection
   }
 
   #listed({ key, state, stateVersion }: EntityRow): ListedEntity<unknown> {
-    return { key, state: state === null ? undefined : this.#type.codec.decode(state), stateVersion }
+    return { key, state: state === null ? undefined : decodeValue(this.#type.codec, state), stateVersion }
   }
 
   async *#entities({ isIndex, start, end }: Selection, options: Bounded): AsyncGenerator<Found, void, undefined> {
@@ -298,10 +319,10 @@ export class SavedEntities {
         const rows = await read(first, start, true, SHOWN)
         collections.push({
           name,
-          rows: rows.map(([one, { value }]) => ({ key: partsOfRow(one)!.key, value: codec.decode(value) })),
+          rows: rows.map(([one, { value }]) => ({ key: partsOfRow(one)!.key, value: codec.decode(treeOf(value)) })),
         })
       }
-    const state = row.state === null ? undefined : codec.decode(row.state)
+    const state = row.state === null ? undefined : codec.decode(treeOf(row.state))
     return { state, alarms: row.alarms.map((alarm) => pendingOf(alarm, codec)), collections }
   }
 

@@ -33,17 +33,23 @@ test('keys share nothing of an initial state that is a constant (E1)', async (t)
   t.deepEqual(initial, before)
 })
 
-test('keys share no object of a class in their initial state (E1)', async (t) => {
+test('an initial state may be an instance of a class only if that loses no method (E8)', async (t) => {
   class Basket {
     items = []
     add(item) {
       return this.items.push(item)
     }
   }
-  const cluster = await EntityCluster.start(
-    running({ put: (_, state) => state.basket.add(1) }, { basket: new Basket() }),
-  )
-  t.deepEqual([await cluster.ask('x', 'put'), await cluster.ask('y', 'put')], [1, 1])
+  class Fields {
+    items = []
+  }
+  const cell = (ctx) => {
+    const state = ctx.state({ fields: new Fields(), root: new Basket(), nested: { basket: new Basket() } }[ctx.key])
+    return { put: () => state.items.push(1) }
+  }
+  const cluster = await EntityCluster.start({ cell })
+  t.is(await cluster.ask('fields', 'put'), 1)
+  for (const key of ['root', 'nested']) t.regex((await cluster.ask(key, 'put')).message, /an instance of Basket/)
 })
 
 test('payloads and answers are copies, also with refs and bytes in them (E1)', async (t) => {
@@ -258,48 +264,33 @@ slowTest('a handler that a failover interrupts gets no warning for its effects, 
   t.notRegex(cluster.log.join(), /has no effect/)
 })
 
-test('a second ctx.state and an object of a class are warnings (E8)', async (t) => {
-  class Money {
-    cents = 0
-  }
+test('a second ctx.state is a warning (E8)', async (t) => {
   const cluster = await EntityCluster.start({
     twice: (ctx) => {
       const [first, second] = [ctx.state({ a: 0 }), ctx.state({ b: 0 })]
       return { add: () => [++first.a, ++second.b] }
-    },
-    money: (ctx) => {
-      const state = ctx.state({ all: [] })
-      return { add: () => state.all.push(new Money()) }
     },
   })
   await cluster.ask('twice/x', 'add')
   await cluster.restart()
   t.deepEqual(await cluster.ask('twice/x', 'add'), [2, 2])
   t.regex(cluster.log.join(), /\/entities\/twice\/x calls ctx.state or ctx.events twice/)
-  t.is(await cluster.ask('money/x', 'add'), 1)
-  t.regex(cluster.log.join(), /\/entities\/money\/x contains an instance of Money/)
 })
 
-test('a large state saves each change, and warns of a class at its first change or a few changes later', async (t) => {
-  class Early {}
-  class Late {}
-  const cluster = await EntityCluster.start({
-    large: (ctx) => {
-      const state = ctx.state({ text: 'x'.repeat(50_000), item: null, n: 0 })
-      return {
-        add: () => {
-          state.item = state.n === 0 ? new Early() : new Late()
-          return ++state.n
-        },
-      }
-    },
-  })
-  await cluster.ask('large/x', 'add')
-  t.regex(cluster.log.join(), /an instance of Early/)
-  for (let i = 0; i < 4; i++) await cluster.ask('large/x', 'add')
-  t.regex(cluster.log.join(), /an instance of Late/)
+test('events stay without keep, and a stream that resumes before a deleted one fails', async (t) => {
+  const cell = (ctx) => {
+    const { add, read } = ctx.events({}, () => {}, ctx.key === 'all' ? {} : { keep: 2 })
+    const log = async (after) => (await read(after)).map(({ number, event }) => ({ key: number, value: event }))
+    return { add: (count) => Array.from({ length: count }, () => add(0)).length, log }
+  }
+  const cluster = await EntityCluster.start({ cell })
+  await cluster.ask('all', 'add', 1_100)
+  await cluster.ask('some', 'add', 5)
   await cluster.restart()
-  t.is(await cluster.ask('large/x', 'add'), 6)
+  t.is((await cluster.ask('all', 'log', 0))[0].key, 1)
+  t.is((await cluster.ask('some', 'log'))[0].key, 4)
+  const error = await t.throwsAsync(cluster.during(Array.fromAsync(cluster.ref('some').stream('log', 1))))
+  t.regex(error.message, /the events 2 to 3 of .* are deleted/)
 })
 
 test('a program that does not take the state leaves it as it is (E8)', async (t) => {

@@ -23,9 +23,12 @@ const SEEN = 6
 const EXTERNAL = 7
 /** The codec would turn it into 0. */
 const MINUS_ZERO = 8
+/** A missing element of an array. */
+const HOLE = 9
 
 export type Kind = typeof OBJECT | typeof ARRAY | typeof MAP | typeof SET | typeof DICTIONARY | typeof LEAF
 
+const NO_ITEM = Symbol('a hole')
 const NEW_TOKENS: readonly (readonly [number])[] = [[OBJECT], [ARRAY], [MAP], [SET], [DICTIONARY]]
 
 export interface Flattening {
@@ -33,6 +36,8 @@ export interface Flattening {
   externalOf?(value: object): number | undefined
   /** The items of an array, if they may differ from its elements. */
   itemsOf?(array: unknown[]): readonly unknown[]
+  /** Whether a hole in an array stays one. Default: it becomes `undefined`. */
+  readonly keepsHoles?: boolean
   /** Replaces a value that cannot be stored by one that can. Default: it is refused. */
   convert?(value: unknown, key: unknown): unknown
 }
@@ -70,7 +75,8 @@ export function flatten(root: unknown, add: (token: unknown) => void, how: Flatt
         ? (how.itemsOf?.(container) ?? container)
         : [...(container as Set<unknown>)]
       add(items.length)
-      for (const item of items) add(tokenOf(item, undefined))
+      for (let at = 0; at < items.length; at++)
+        add(how.keepsHoles === true && !(at in items) ? [HOLE] : tokenOf(items[at], undefined))
     } else if (kind === MAP) {
       const map = container as Map<unknown, unknown>
       add(2 * map.size)
@@ -94,6 +100,7 @@ export function rebuild(next: () => unknown, externals: readonly object[] = []):
     if (kind === SEEN) return objects[content as number]
     if (kind === EXTERNAL) return externals[content as number]
     if (kind === MINUS_ZERO) return -0
+    if (kind === HOLE) return NO_ITEM
     const created = kind === LEAF ? copyOfLeaf(content as object) : emptyOf(kind)
     objects.push(created)
     if (kind !== LEAF) containers.push(created)
@@ -105,7 +112,10 @@ export function rebuild(next: () => unknown, externals: readonly object[] = []):
     if (Array.isArray(container)) {
       // Pushing would reserve room for 17 items.
       container.length = count
-      for (let i = 0; i < count; i++) container[i] = value()
+      for (let i = 0; i < count; i++) {
+        const item = value()
+        if (item !== NO_ITEM) container[i] = item
+      }
     } else if (container instanceof Set) for (let i = 0; i < count; i++) container.add(value())
     else if (container instanceof Map) for (let i = 0; i < count; i += 2) container.set(value(), value())
     else for (let i = 0; i < count; i += 2) setField(container, value() as string, value())
@@ -123,6 +133,16 @@ export function tokensOf(value: unknown, how?: Flattening): unknown[] {
 export function valueOfTokens(tokens: readonly unknown[], externals?: readonly object[]): unknown {
   let at = 0
   return rebuild(() => tokens[at++], externals)
+}
+
+/** Whether a token stands for the second place of an object. */
+export function isRepeat(token: unknown): boolean {
+  return Array.isArray(token) && token[0] === SEEN
+}
+
+/** Whether a token says something that the encoding of a message would lose. */
+export function isBeyondTree(token: unknown): boolean {
+  return Array.isArray(token) && [SEEN, MINUS_ZERO, HOLE, DICTIONARY].includes(token[0])
 }
 
 /** The tokens in one chunk stay below the codec's limit of objects. */
