@@ -38,6 +38,10 @@ function tooLargeJob(excess: string): Error {
   return new KeyspaceLimitError('value', `${excess}; ${limit}`)
 }
 
+export function areEqual(first: Uint8Array, second: Uint8Array): boolean {
+  return first.length === second.length && first.every((byte, i) => byte === second[i])
+}
+
 const MAX_SEARCHED_DEPTH = 8
 
 /** A copy of plain objects and arrays, without the properties that hold one of `functions`. */

@@ -1,10 +1,10 @@
 // The errors with which a run is blocked. Each names its way out.
 
 import type { Failure } from './attempt.ts'
-import { type RunError, runError, WorkflowError } from './errors.ts'
+import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import type { Entry } from './history.ts'
 import type { RunState } from './messages.ts'
-import { describe, type Fault, type Replay } from './replay.ts'
+import { type Call, describe, type Fault, type Replay } from './replay.ts'
 
 /** The code of the cause of a step that keeps crashing its process. */
 const CRASHED = 'CRASHED'
@@ -36,6 +36,20 @@ export function stepError({ error, isPoison }: Failure): RunError {
   const { message } = runError('blocked', `${error.message}; ${fix}, or cancel it to undo it`)
   const cause = isPoison && error.cause !== null ? { ...error.cause, code: CRASHED } : error.cause
   return { ...error, reason: 'blocked', message, cause }
+}
+
+/** For a sleep or a wait that the function has left behind. */
+export function unawaitedError({ name }: Call): RunError {
+  const wayOut = 'await it, or pass its branch to Promise.race so that it is cancelled'
+  const message = `the function has ended without awaiting "${name}", which leads to further steps; ${wayOut}`
+  return runError('blocked', message, name)
+}
+
+/** For the failure of a call that the function has not awaited. */
+export function unhandledError(thrown: unknown): RunError {
+  const error = thrownError(thrown, 'the function has ended without handling an error: ')
+  const wayOut = 'await or catch that call, retry the run from it, or cancel the run to undo it'
+  return { ...error, reason: 'blocked', message: runError('blocked', `${error.message}; ${wayOut}`).message }
 }
 
 export function hasCrashed({ error }: Entry): boolean {

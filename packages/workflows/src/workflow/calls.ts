@@ -137,32 +137,47 @@ export class Calls {
 
   // Starting
 
-  /** Starts the fresh calls. Sleeps and waits pass the steps that exceed the limit. @returns whether the code can continue in this turn */
-  start(replay: Replay): boolean {
+  /**
+   * Starts the fresh calls. Sleeps and waits pass the steps that exceed the limit.
+   *
+   * @param losers waits that give their signals to the fresh ones
+   * @returns whether the code can continue in this turn
+   */
+  start(replay: Replay, losers: readonly Entry[]): boolean {
     const { open } = this.history
+    const { outcome } = replay
     const isLate = replay.missing() !== undefined
     // A wait that newer code has added takes a signal only here, because a rollback may have removed its call.
     // A wait with a list checks here too, because versions before 0.1.0 have saved its signals without giving them to it.
-    const waits = [...open].filter(
+    const openWaits = [...open].filter(
       ({ isLate, isAdded, kind, name, choices }) =>
         kind === 'wait' && (isLate || isAdded || choices !== null) && replay.calls.has(name),
     )
+    const waits: Entry[] = []
     const timers: (readonly [Entry, Call['time']])[] = []
+    for (const loser of losers) {
+      const timeoutMs = replay.calls.get(loser.name)!.time
+      this.history.takeBack(loser)
+      replay.overtakenWaits.delete(loser)
+      replay.isOutdated = true
+      if (timeoutMs !== undefined) timers.push([loser, loser.startedMs + Number(timeoutMs) - this.#ctx.clock.wall()])
+    }
     for (const call of this.#startable(replay)) {
       try {
         const entry = this.#startCall(call, isLate)
         if (call.kind === 'wait') waits.push(entry)
         if (call.time !== undefined) timers.push([entry, call.time])
       } catch (error) {
+        replay.outcome = null
         replay.fail(thrownError(error, `step "${call.name}" cannot start: `, call.name), 'bug')
         break
       }
-      replay.started(call)
+      replay.drop(call)
       this.#startedBytes += CALL_BYTES * (call.choices === undefined ? 1 : 3) + (call.input?.length ?? 0)
     }
-    const hasTaken = this.takeSignals(waits)
+    const hasTaken = this.takeSignals([...waits, ...openWaits])
     for (const [entry, time] of timers) if (entry.status === 'running') this.#setTimer(entry, time!)
-    return hasTaken || replay.outcome !== null
+    return hasTaken || replay.isOutdated || replay.outcome !== outcome
   }
 
   *#startable(replay: Replay): Generator<Call> {

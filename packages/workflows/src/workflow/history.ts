@@ -156,8 +156,11 @@ export function rowOf(entry: Entry): EntryRow {
   return dueMs === null ? row : [...row, null, dueMs]
 }
 
-/** Whether an entry is a wait for a signal. */
-export function awaits({ kind, target, choices }: Entry, signal: string): boolean {
+/** Whether an entry or a call is a wait for a signal. */
+export function awaits(
+  { kind, target, choices }: Pick<Entry, 'kind' | 'target'> & { readonly choices?: Entry['choices'] | undefined },
+  signal: string,
+): boolean {
   return kind === 'wait' && (choices?.includes(signal) ?? target === signal)
 }
 
@@ -342,6 +345,15 @@ export class History {
   setTimer(entry: Entry, dueMs: number): void {
     this.timers.add(entry)
     this.update(entry, { dueMs })
+  }
+
+  /** Takes the signal back from a wait, and opens that wait again. */
+  takeBack(wait: Entry): void {
+    const untaken = [...this.signals, this.entries.get(wait.signal!)!].sort((a, b) => a.number - b.number)
+    this.signals.clear()
+    for (const signal of untaken) this.signals.add(signal)
+    wait.signal = wait.dueMs = null
+    this.reopen(wait)
   }
 
   /** Lets a failed step run again. */

@@ -407,19 +407,6 @@ test('a wait with a list keeps its result after a node of preview 3 has ended it
   t.deepEqual(await stage.result(), [null, { signal: 'yes', payload: 7 }])
 })
 
-for (const combine of ['race', 'all'])
-  test(`continueAsNew ${combine === 'race' ? 'warns' : 'does not warn'} about the later signal of Promise.${combine}`, async (t) => {
-    const stage = await begun(async (ctx) => {
-      await Promise[combine]([ctx.waitFor('add'), ctx.waitFor('remove')])
-      await ctx.sleep('rest', 500)
-      return ctx.continueAsNew(null)
-    })
-    for (const name of ['add', 'remove']) await stage.during(stage.run.signal(name))
-    await stage.world.advance(1_000)
-
-    t.is(/the wait "remove" has taken a signal after it lost a race/.test(stage.log.join()), combine === 'race')
-  })
-
 test('an error keeps its message, code, causes and stack, whatever was thrown', async (t) => {
   const thrown = [
     { code: '23505', message: 'duplicate key' },

@@ -27,7 +27,10 @@ function anything(primitive: number): unknown {
   return placeholder
 }
 
-type PromiseHook = (promise: Promise<unknown>) => void
+type PromiseHook = (promise: Promise<unknown>, parent?: Promise<unknown>) => void
+
+/** The `QuietPromise`s to which another is chained. The hooks of Node report that only for plain promises. */
+const chainedTo = /* @__PURE__ */ new WeakSet<Promise<unknown>>()
 
 interface NodeProcess {
   getBuiltinModule?(name: 'node:v8'): {
@@ -40,7 +43,9 @@ interface NodeProcess {
  * async functions, which are never a `QuietPromise`. It needs the promise hooks of Node, and does nothing elsewhere.
  */
 export class QuietScope {
-  readonly #own = new WeakSet<Promise<unknown>>()
+  /** Each with its parent. */
+  readonly #own = new WeakMap<Promise<unknown>, Promise<unknown> | undefined>()
+  readonly #rejections = new Map<Promise<unknown>, unknown>()
   #isInside = false
   #removeHooks: (() => void) | undefined
 
@@ -48,8 +53,12 @@ export class QuietScope {
     const { process } = globalThis as { readonly process?: NodeProcess }
     try {
       this.#removeHooks = process?.getBuiltinModule?.('node:v8').promiseHooks.createHook({
-        init: (promise) => this.#mark(promise),
-        before: (promise) => (this.#isInside = this.#own.has(promise)),
+        init: (promise, parent) => this.#mark(promise, parent),
+        before: (promise) => {
+          this.#isInside = this.#own.has(promise)
+          // This reaction takes over the error of its parent.
+          this.#rejections.delete(this.#own.get(promise)!)
+        },
         after: () => (this.#isInside = false),
       })
     } catch {
@@ -67,12 +76,17 @@ export class QuietScope {
     this.#removeHooks?.()
   }
 
-  #mark(promise: Promise<unknown>): void {
+  /** The errors that the code has not handled. */
+  get unhandled(): readonly unknown[] {
+    return [...this.#rejections].flatMap(([promise, error]) => (chainedTo.has(promise) ? [] : [error]))
+  }
+
+  #mark(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
     if (!this.#isInside) return
-    this.#own.add(promise)
+    this.#own.set(promise, parent)
     // The handler creates another promise, which must not be marked in turn.
     this.#isInside = false
-    Promise.prototype.then.call(promise, undefined, () => {})
+    Promise.prototype.then.call(promise, undefined, (error) => void this.#rejections.set(promise, error))
     this.#isInside = true
   }
 }
@@ -84,6 +98,7 @@ export class QuietPromise<T> extends Promise<T> {
     onValue?: ((value: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
+    chainedTo.add(this)
     const chained = super.then(onValue, onError)
     Promise.prototype.then.call(chained, undefined, () => {})
     return chained

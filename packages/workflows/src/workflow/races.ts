@@ -17,15 +17,3 @@ export function overtakenTimers(history: History, competitors: ReadonlySet<Entry
   const idle = calls.filter((entry) => isTimer(entry) && entry.signal === null && !causal.has(entry.order))
   return idle.filter((timer) => !competitors.has(timer) && isOvertaken(timer))
 }
-
-/** A wait that took a signal to no effect, after the function had continued with a wait that started together with it. */
-export function outracedWait(history: History, replay: Replay): Entry | undefined {
-  const waits = [...history.calls.values()].filter(({ signal }) => signal !== null)
-  if (waits.length < 2) return undefined
-  const causal = causalOrders(replay)
-  // By the place of their start.
-  const firstEnds = new Map<number, number>()
-  for (const { after, order } of waits)
-    if (causal.has(order)) firstEnds.set(after, Math.min(order, firstEnds.get(after) ?? order))
-  return waits.find(({ after, order }) => !causal.has(order) && order > (firstEnds.get(after) ?? order))
-}

@@ -2,7 +2,7 @@ import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
 import { checkOptions, internalsOf, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
 import { isFinal, type RunError, runError, thrownError, WorkflowError } from './errors.ts'
-import { type Entry, encode, type History } from './history.ts'
+import { awaits, type Entry, encode, type History } from './history.ts'
 import { encodePublished } from './output.ts'
 import { placeholders, QuietPromise, QuietScope } from './placeholder.ts'
 import type { StepFields, StepOptions, WaitOptions, WorkflowContext } from './workflow.ts'
@@ -91,6 +91,8 @@ interface ReplayOptions {
   readonly withheld?: ReadonlySet<Entry>
   /** Called if the function ends while the replay is not running it. */
   readonly onStrayEnd?: () => void
+  /** Gets each call first. @returns true to keep it from the history */
+  readonly intercept?: (call: Call) => boolean
 }
 
 /**
@@ -104,6 +106,10 @@ export class Replay {
   readonly fresh: Set<Call> = new Set()
   /** The sleeps and waits among them. */
   readonly freshTimers: Set<Call> = new Set()
+  /** The calls that have failed after the function had ended. An error that the code does not handle would end the process. */
+  readonly failedAfterEnd: Set<Call> = new Set()
+  /** The waits that took a signal to no visible effect, after the code had continued without them. They may have lost a race. */
+  readonly overtakenWaits: Set<Entry> = new Set()
   /** The values that the code has published since the place that the run had passed. */
   readonly published: Uint8Array[] = []
   /** Null while the code runs. */
@@ -111,8 +117,11 @@ export class Replay {
   /** The highest `order` that the code had seen when it ended. */
   endedAfter: number | null = null
   thrown: Error | undefined
-  /** It has taken a new call for a renamed one, and has to be repeated. The history then no longer offers that name. */
-  isMismatched = false
+  /**
+   * It has to be repeated: a wait has had to give its signal back, or it has taken a new call for a renamed one. The history then no
+   * longer offers that name.
+   */
+  isOutdated = false
   readonly #options: ReplayOptions
   readonly #program: Program
   readonly #history: History
@@ -126,6 +135,9 @@ export class Replay {
   #seen = 0
   /** The same without late entries, which the code receives out of order. */
   #reached = 0
+  /** The value of `#seen` at the code's latest call. */
+  #actedAfter = 0
+  #lastDelivered: Entry | undefined
   /** Whether the code runs at a place that the run has already passed. */
   #isPassed: boolean
   #nowMs: number
@@ -152,6 +164,7 @@ export class Replay {
 
   /** Runs the code until it has ended, or waits only for calls without a result. */
   async advance(): Promise<void> {
+    if (this.isOutdated) return
     if (!this.#isStarted) await this.#resume(() => void this.#run())
     for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
       const ended = entry
@@ -193,8 +206,34 @@ export class Replay {
       this.#nowMs = Math.max(this.#nowMs, entry.endedMs!)
     }
     this.#isPassed = (entry.isLate ? entry.order : this.#reached) <= this.#options.passed
-    if (entry.status === 'failed') call.reject(new WorkflowError(entry.error!))
-    else call.resolve(this.#history.resultOf(entry, call.choices !== undefined))
+    this.#lastDelivered = entry
+    if (entry.signal !== null && call.after < this.#actedAfter) this.overtakenWaits.add(entry)
+    if (entry.status !== 'failed') call.resolve(this.#history.resultOf(entry, call.choices !== undefined))
+    else if (this.#hasSucceeded && !this.#isRehearsal) this.failedAfterEnd.add(call)
+    else call.reject(new WorkflowError(entry.error!))
+  }
+
+  /** Gives the code the errors of `failedAfterEnd`. */
+  async deliverFailures(): Promise<void> {
+    for (const call of this.failedAfterEnd) {
+      this.failedAfterEnd.delete(call)
+      await this.#resume(() => call.reject(new WorkflowError(this.#history.calls.get(call.name)!.error!)))
+    }
+  }
+
+  /** The errors that the code of a rehearsal has not handled. */
+  get unhandled(): readonly unknown[] {
+    return this.#quiet?.unhandled ?? []
+  }
+
+  get #hasSucceeded(): boolean {
+    return this.outcome !== null && !('error' in this.outcome)
+  }
+
+  /** Notes that the latest result has had an effect. */
+  #acted(): void {
+    this.#actedAfter = this.#seen
+    if (this.overtakenWaits.size > 0) this.overtakenWaits.delete(this.#lastDelivered!)
   }
 
   /**
@@ -242,6 +281,8 @@ export class Replay {
   #threw(error: RunError, fault: Fault): void {
     // After a retry, the run has also passed the places in front of the calls that it has kept.
     const isBeforeKept = fault === 'bug' && [...this.#missing].some(({ isLate, isAdded }) => !isLate && !isAdded)
+    // A branch that the function has not awaited may make an invalid call after its end.
+    if (this.#hasSucceeded) this.outcome = null
     this.fail(error, this.#isPassed || isBeforeKept ? 'regression' : fault)
   }
 
@@ -264,10 +305,16 @@ export class Replay {
     this.fail(runError('failed', message), 'stray')
   }
 
-  /** Called when a fresh call has got its entry. */
-  started(call: Call): void {
+  /** Called when a call has got its entry, or has lost a race. */
+  drop(call: Call): void {
     this.fresh.delete(call)
     this.freshTimers.delete(call)
+    if (call.kind === 'wait') for (const wait of this.rivalsOf(call)) this.overtakenWaits.delete(wait)
+  }
+
+  /** The overtaken waits that have taken a signal which this wait would take. */
+  rivalsOf(call: Call): readonly Entry[] {
+    return [...this.overtakenWaits].filter(({ signal }) => awaits(call, this.#history.entries.get(signal!)!.name))
   }
 
   /** Queues the result of an entry that has ended, if the code has called it. */
@@ -321,6 +368,19 @@ export class Replay {
     return entry
   }
 
+  /** Replays the code with invented results. @param atEnd may settle intercepted calls, after all saved results */
+  async rehearseWith(intercept: (call: Call) => boolean, atEnd: () => void): Promise<Replay> {
+    const rehearsal = new Replay(this.#program, this.#history, { passed: Number.POSITIVE_INFINITY, intercept })
+    rehearsal.#quiet = new QuietScope()
+    try {
+      await rehearsal.advance()
+      await rehearsal.#resume(atEnd)
+    } finally {
+      rehearsal.#quiet.close()
+    }
+    return rehearsal
+  }
+
   /** @returns the first entry that the code has not called */
   async #rehearse(placeholder: unknown): Promise<Entry | undefined> {
     this.#quiet = new QuietScope()
@@ -350,11 +410,13 @@ export class Replay {
       now: () => this.#nowMs,
       publish: (value) => {
         this.#requireRunning('publish')
+        this.#acted()
         if (!this.#isPassed && !this.#isRehearsal && this.outcome === null)
           this.#guarded('', null, () => this.published.push(encodePublished(value)))
       },
       continueAsNew: (...[input]) => {
         this.#requireRunning('continueAsNew')
+        this.#acted()
         this.#guarded('', null, () => {
           this.outcome ??= { next: encode('the input of continueAsNew', input) }
         })
@@ -385,7 +447,7 @@ export class Replay {
   /** The name under which the history has a call. Older code may have saved its former name, and newer code a later one. */
   #savedName(name: string, options: StepOptions<never>): string {
     const { calls, renamed } = this.#history
-    if (this.#calledFormerly.has(name)) this.isMismatched = renamed.delete(this.#calledFormerly.get(name)!)
+    if (this.#calledFormerly.has(name)) this.isOutdated = renamed.delete(this.#calledFormerly.get(name)!)
     if (calls.has(name)) return name
     if (options?.formerly !== undefined && calls.has(options.formerly)) return options.formerly
     const later = renamed.get(name)
@@ -416,7 +478,10 @@ export class Replay {
   /** @param prepare checks and encodes the arguments. A rehearsal skips it, because the arguments may contain placeholders */
   #call(name: string, operation: Operation, prepare: (operation: Operation) => void): Promise<never> {
     this.#requireRunning(name)
+    this.#acted()
     const promise = new (this.#isRehearsal ? QuietPromise : Promise)<unknown>((resolve, reject) => {
+      const call: Call = Object.assign(operation, { name, after: this.#seen, resolve, reject })
+      if (this.#options.intercept?.(call) === true) return
       const wayOut = 'in a loop, add a counter to the name, or to the option "name" of waitFor'
       if (this.calls.has(name))
         return this.#threw(runError('failed', `two calls have the name "${name}"; ${wayOut}`), 'bug')
@@ -425,11 +490,11 @@ export class Replay {
         return this.#threw(thrownError(new InvalidOptionError('step', 'name', expected, name)), 'bug')
       this.#guarded(`step "${name}" cannot start: `, name, () => {
         if (!this.#isRehearsal) prepare(operation)
-        this.#match(Object.assign(operation, { name, after: this.#seen, resolve, reject }))
+        this.#match(call)
       })
     })
     // The code may await the call later, or never. The history has its failure.
-    promise.catch(() => {})
+    Promise.prototype.then.call(promise, undefined, () => {})
     return promise as Promise<never>
   }
 
@@ -443,6 +508,7 @@ export class Replay {
     this.calls.set(call.name, call)
     if (entry?.isLate ?? true) this.#added.add(call)
     if (entry === undefined && isTimer(call)) this.freshTimers.add(call)
+    if (entry !== undefined && this.overtakenWaits.size > 0) this.drop(call)
     if (entry === undefined) this.fresh.add(call)
     else if (this.#missing.delete(entry) && entry.status !== 'running') this.ended(entry)
   }

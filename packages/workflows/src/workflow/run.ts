@@ -12,13 +12,13 @@ import { RunLimiter } from './limiter.ts'
 import { isStranded } from './lost-waits.ts'
 import { infoOf, newRunState, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
 import { appendOutput, outputAfter } from './output.ts'
-import { outracedWait } from './races.ts'
 import { describe, type Fault, isTimer, type Program, Replay } from './replay.ts'
 import { Retries } from './retries.ts'
-import { Signals } from './signals.ts'
+import { losersWithSignals, Signals } from './signals.ts'
 import { Starts } from './starts.ts'
 import { Steps } from './steps.ts'
 import { type Timeline, timelineOf } from './timeline.ts'
+import { Unawaited } from './unawaited.ts'
 import { Undo } from './undo.ts'
 import { timesOf } from './waits.ts'
 
@@ -47,6 +47,7 @@ export class Run {
   /** The callbacks that answer the waiting `$outcome` requests. */
   readonly #polls = new Set<(outcome: Outcome | null) => void>()
   #undo: Undo | null = null
+  #unawaited: Unawaited | null = null
 
   constructor(ctx: EntityContext<RunMessages>, host: RunHost) {
     this.ctx = ctx
@@ -340,7 +341,7 @@ export class Run {
     const { replay } = calls
     do {
       await replay.advance()
-      if (replay.isMismatched) {
+      if (replay.isOutdated) {
         calls.replay = null
         return this.#advance()
       }
@@ -359,11 +360,22 @@ export class Run {
       if (outcome !== null && 'error' in outcome && outcome.fault !== 'final')
         return functionError(outcome.error, outcome.fault)
       for (const value of replay.published.splice(0)) this.publish(value)
-      if (outcome === null) state.passed = history.lastOrder
-      else if ('error' in outcome) return this.#fail(outcome.error, replay)
-      else return 'next' in outcome ? this.#continueAsNew(outcome.next, replay) : this.#complete(outcome.result, replay)
-    } while (this.#ensureSlot(replay) && calls.start(replay))
-    return this.#obstacle(replay)
+      if (outcome !== null && 'error' in outcome) return this.#fail(outcome.error, replay)
+      if (outcome !== null && !(await this.#awaitsLeftovers(replay)))
+        return 'next' in outcome ? this.#continueAsNew(outcome.next, replay) : this.#complete(outcome.result)
+      state.passed = history.lastOrder
+    } while (this.#ensureSlot(replay) && calls.start(replay, await this.#losersOf(replay)))
+    return this.#obstacle(replay) ?? (this.#unawaited?.replay === replay ? this.#unawaited.error : null)
+  }
+
+  #losersOf(replay: Replay): Promise<readonly Entry[]> | readonly Entry[] {
+    return replay.overtakenWaits.size === 0 || replay.outcome !== null ? [] : losersWithSignals(replay)
+  }
+
+  /** Whether the run outlasts its function, for the calls that the function has not awaited. */
+  #awaitsLeftovers(replay: Replay): Promise<boolean> {
+    if (this.#unawaited?.replay !== replay) this.#unawaited = new Unawaited(this.calls, replay)
+    return this.#unawaited.remain()
   }
 
   /** Asks for a yielded slot if the run can continue. @returns whether it may start calls */
@@ -436,15 +448,12 @@ export class Run {
     return this.#advance()
   }
 
-  #abandonCalls({ fresh }: Replay): void {
-    const unstarted = [...fresh].find((call) => !isTimer(call))
-    if (unstarted !== undefined)
-      this.ctx.log.warn(`step "${unstarted.name}" never ran, because the workflow did not await it`)
+  #abandonCalls(): void {
     for (const entry of this.calls.history.open) this.calls.stop(entry, false)
   }
 
-  #complete(result: Uint8Array, replay: Replay): null {
-    this.#abandonCalls(replay)
+  #complete(result: Uint8Array): null {
+    this.#abandonCalls()
     this.state.result = result
     return this.#finish('completed')
   }
@@ -453,8 +462,8 @@ export class Run {
   async #continueAsNew(input: Uint8Array, replay: Replay): Promise<null> {
     const state = this.state
     const { history } = this.calls
-    this.#abandonCalls(replay)
-    this.#warnOfOutracedWait(replay)
+    for (const loser of await losersWithSignals(replay)) history.takeBack(loser)
+    this.#abandonCalls()
     const taken = [...history.entries.values()].filter((one) => one.kind === 'signal' && !history.signals.has(one))
     await this.signals.keepIds(taken)
     history.restart(input, this.#nowMs)
@@ -473,15 +482,6 @@ export class Run {
     return null
   }
 
-  #warnOfOutracedWait(replay: Replay): void {
-    const wait = outracedWait(this.calls.history, replay)
-    if (wait === undefined) return
-    const { system, settings } = this.host
-    const loss = `the wait "${wait.name}" has taken a signal after it lost a race, and continueAsNew discards that signal`
-    const wayOut = 'pass a list of signals to one ctx.waitFor'
-    warnLimited(system, `${this.label}: ${loss}; ${wayOut}`, undefined, `outraced ${settings.id}`)
-  }
-
   #finishUndone(): null {
     return this.#finish(this.state.error!.reason === 'cancelled' ? 'cancelled' : 'failed')
   }
@@ -496,7 +496,7 @@ export class Run {
     this.report()
     this.#expire()
     this.calls.unload()
-    this.#undo = null
+    this.#undo = this.#unawaited = null
     return null
   }
 

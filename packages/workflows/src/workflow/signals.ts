@@ -3,10 +3,14 @@ import type { Calls } from './calls.ts'
 import { type RunError, runError, thrownError } from './errors.ts'
 import { awaits, type Entry, signalKey } from './history.ts'
 import type { RunMessages, RunState } from './messages.ts'
+import { Replay } from './replay.ts'
 import type { Run } from './run.ts'
+import { isIgnored, wasAwaited } from './suppositions.ts'
 
 /** The ids of this many signals that have left the history still prevent a duplicate. */
 const KEPT_IDS = 1_000
+/** A loop leaves a loser in each round. Between this many of the oldest and of the latest waits, all count as losers. */
+const MAX_EXAMINED = 8
 
 /** Saves the signals of one run. The history keeps their ids: an entity's request id would expire before the run ends. */
 export class Signals {
@@ -34,15 +38,33 @@ export class Signals {
     const waits = [...history.open].filter((entry) => awaits(entry, name))
     const refusal = (waits.length === 0 ? history.refusalOfEntry('signal') : null) ?? history.refusalOf(value)
     if (refusal !== null) return thrownError(refusal)
+    const takers = await this.#withoutLosers(waits)
     await this.#run.turn(() => {
       const nowMs = this.#ctx.clock.wall()
       history.add('signal', name, nowMs, { status: 'completed', endedMs: nowMs, value, id })
       // A rollback may have removed an added wait.
       calls.takeSignals(
-        waits.filter((wait) => !wait.isLate && (!wait.isAdded || calls.callOf(wait.number) !== undefined)),
+        takers.filter((wait) => !wait.isLate && (!wait.isAdded || calls.callOf(wait.number) !== undefined)),
       )
     })
     return null
+  }
+
+  /** Skips the oldest waits for a signal while they have lost a race. The last one takes the signal in any case, for the time being. */
+  async #withoutLosers(waits: readonly Entry[]): Promise<readonly Entry[]> {
+    const { program } = this.#run
+    const { history } = this.#calls
+    if (waits.length < 2 || program === null || !history.canReplay) return waits
+    // A wait that has got its signal taken back is open again, out of order.
+    const oldestFirst = waits.toSorted((a, b) => a.number - b.number)
+    if (!history.calls.values().some(({ after }) => after > oldestFirst[0]!.after)) return oldestFirst
+    const replay = this.#calls.replay ?? new Replay(program, history, { passed: Number.POSITIVE_INFINITY })
+    if (replay !== this.#calls.replay) await replay.advance()
+    for (const [i, wait] of oldestFirst.slice(0, -1).entries()) {
+      const isExamined = i < MAX_EXAMINED || i >= waits.length - MAX_EXAMINED
+      if (isExamined && !(await hasLost(replay, wait))) return oldestFirst.slice(i)
+    }
+    return oldestFirst.slice(-1)
   }
 
   /** Remembers the ids of signals that leave the history, by `continueAsNew` or a retry. */
@@ -56,4 +78,18 @@ export class Signals {
     if (this.#state.rewind === null) return []
     return (await this.#ctx.rows<readonly string[], string>('signals').get('taken')) ?? []
   }
+}
+
+/** The waits that have taken a signal after they had lost a race, if a fresh wait or the next generation of the run needs that signal. */
+export async function losersWithSignals(replay: Replay): Promise<readonly Entry[]> {
+  const { overtakenWaits, freshTimers, outcome } = replay
+  const suspects = outcome === null ? [...freshTimers].flatMap((call) => replay.rivalsOf(call)) : overtakenWaits
+  const losers: Entry[] = []
+  for (const wait of new Set(suspects)) if (await hasLost(replay, wait)) losers.push(wait)
+  return losers
+}
+
+async function hasLost(replay: Replay, { name }: Entry): Promise<boolean> {
+  const call = replay.calls.get(name)
+  return call !== undefined && (await isIgnored(replay, call)) && wasAwaited(replay, [call])
 }

@@ -1,5 +1,6 @@
 import { toError, warnLimited } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
+import { areEqual } from '../codec.ts'
 import { decode, type History } from './history.ts'
 import {
   newRunState,
@@ -135,8 +136,7 @@ export class Starts {
     const { calls, signals, host, label } = this.#run
     const { history } = calls
     if (history.signals.size === 0) return
-    const former = history.entries.get(1)!.value!
-    if (former.length === input.length && former.every((byte, i) => byte === input[i])) return
+    if (areEqual(history.entries.get(1)!.value!, input)) return
     const text = `${label} is replaced with another input, which does not get its ${history.signals.size} signals`
     warnLimited(host.system, text, undefined, `replaced signals ${host.settings.id}`)
     await signals.keepIds([...history.signals])

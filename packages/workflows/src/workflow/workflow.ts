@@ -57,7 +57,7 @@ export interface WorkflowContext<P> {
   ): Promise<Result<Q>>
   /**
    * Starts the function again with an empty history, a new input and the current code. The run keeps its id, its output and the signals
-   * that no wait has taken. Like a `return`, it cancels the open calls and undoes nothing.
+   * that no wait has taken. Like a `return`, it first finishes the steps that were not awaited, and undoes nothing.
    */
   continueAsNew(...input: P extends WorkflowShape ? Payload<P, 'run'> : never): Promise<never>
 }

@@ -387,17 +387,6 @@ test('retry repeats a sleep that has failed the run by winning a race, and no ot
   t.deepEqual((await stage.during(stage.run.history()))[1], before)
 })
 
-test('a run that returns cancels its open calls, and warns about a step that never ran', async (t) => {
-  const stage = await begun(async (ctx) => {
-    await Promise.race([ctx.step('hang', never), ctx.sleep('limit', 100)])
-    void ctx.step('forgotten', () => {})
-  })
-
-  await stage.result()
-  t.deepEqual(await stage.timeline(), ['step hang cancelled', 'sleep limit completed'])
-  t.regex(stage.log.join(), /^step "forgotten" never ran/)
-})
-
 test('follow shows the progress, list selects by status, and result can stop waiting', async (t) => {
   const stage = await Stage.start(async (ctx, input) => input ?? ctx.sleep('nap', 1_000).then(() => ctx.waitFor('go')))
   const seen: string[] = []
