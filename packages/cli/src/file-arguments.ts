@@ -58,9 +58,9 @@ export function addFilesCommand(cli: Invocation): void {
     async () => (await transfer()).get,
   )
   add('ls [folder]', 'list a folder', async () => (await entries()).ls)
-  add('rm <name...>', 'delete files, or folders with their contents', async () => (await entries()).rm).option(
+  add('rm <name...>', 'delete files or folders', async () => (await entries()).rm).option(
     '-r, --recursive',
-    'delete a folder without a question or a warning',
+    'delete a folder with its contents, without a question',
   )
   add('stat <name>', 'show size, hash, time and type of a file', async () => (await entries()).stat)
   add('status', 'show the storage nodes, and lost and endangered files', async () => (await nodes()).status)

@@ -494,7 +494,7 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
   t.regex(gone.err.text, /NOT_FOUND/)
 })
 
-test('rm asks on a terminal before it deletes a folder, and warns in a script', async (t) => {
+test('rm asks on a terminal before it deletes a folder, and refuses that in a script', async (t) => {
   const { cluster, client } = await testCluster(t)
   const rm = async (args, answer) => {
     for (const name of ['photos/a', 'photos/old/b', 'photos.zip']) await client.put(name, [Buffer.from('x')], null)
@@ -505,13 +505,36 @@ test('rm asks on a terminal before it deletes a folder, and warns in a script', 
     return [status, err.text, (await client.list('')).entries.map(({ name }) => name).join()]
   }
   const question = 'Delete the folder "photos" with 2 files? That cannot be undone. [yes/no]\n'
-  const warning = 'Warning: deleted the folder "photos/" with 2 files. Pass --recursive to omit this warning.\n'
 
   t.like(await rm(['photos'], 'no'), { 0: 1, 2: 'photos/,photos.zip' })
   t.deepEqual(await rm(['photos'], 'yes'), [0, question, 'photos.zip'])
-  t.deepEqual(await rm(['photos/']), [0, warning, 'photos.zip'])
+  for (const name of ['photos', 'photos/']) t.like(await rm([name]), { 0: 1, 2: 'photos/,photos.zip' })
   t.deepEqual(await rm(['--recursive', 'photos'], 'no'), [0, '', 'photos.zip'])
   t.deepEqual(await rm(['photos.zip'], 'no'), [0, '', 'photos/'])
+})
+
+test('a request erases a folder with files only if it says so', async (t) => {
+  const { cluster, client } = await testCluster(t)
+  for (const name of ['photos/a', 'other/b', 'file', 'second']) await client.put(name, [Buffer.from('x')], null)
+  const send = async (method, path, headers) => {
+    const response = await fetch(`${cluster.url}/${path}`, { method, headers })
+    await response.arrayBuffer()
+    return response.status
+  }
+  const rclone = { 'User-Agent': 'rclone/v1.60.1' }
+  for (const method of ['MOVE', 'COPY'])
+    for (const source of ['file', 'other/'])
+      for (const headers of [{}, { ...rclone, Overwrite: 'T' }])
+        t.is(await send(method, source, { Destination: '/photos/', ...headers }), 412)
+  t.is(await send('COPY', 'other/', { Destination: '/photos', Depth: '0' }), 412)
+  for (const headers of [{ Depth: '0' }, rclone]) t.is(await send('DELETE', 'photos', headers), 400)
+  await client.head('photos/a')
+
+  t.deepEqual([await send('MKCOL', 'empty'), await send('DELETE', 'empty', { Depth: '0' })], [201, 204])
+  t.is(await send('MOVE', 'second', { Destination: '/file' }), 204)
+  t.is(await send('MOVE', 'file', { Destination: '/photos', Overwrite: 'T' }), 204)
+  t.is(await send('DELETE', 'other'), 204)
+  t.like(await client.list(''), { entries: [{ name: 'photos', kind: 'file' }, undefined] })
 })
 
 test('rm deletes no folder whose listing a proxy refuses', async (t) => {

@@ -108,7 +108,7 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
   // Each search begins by deleting the rows of removed folders, so the third has followed two whole ones.
   for (let search = 0; search < 3; search++) {
     await files.makeFolder('gone/')
-    await files.removeFolder('gone/')
+    await files.removeFolder('gone/', true)
     await until('a search', async () => (await names.list({ prefix: 'detached:' })[Symbol.asyncIterator]().next()).done)
   }
   t.like(await files.status(), { isWhole: false, foreign: ['alone'] })

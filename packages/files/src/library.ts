@@ -19,7 +19,7 @@ export interface Files {
   list(folder?: string): AsyncIterable<FileInfo | FolderInfo>
   /** Renames a file or a folder atomically. It replaces the target only with `overwrite`. */
   move(from: string, to: string, options?: { readonly overwrite?: boolean }): Promise<void>
-  /** Deletes a file, or a folder with its contents, atomically. */
+  /** Deletes a file or a folder atomically. A folder with entries needs `recursive`. */
   delete(path: string, options: DeleteOptions): Promise<void>
   delete(path: string): Promise<void>
   status(): Promise<FileSystemStatus>
@@ -52,6 +52,8 @@ export interface ReadOptions {
 }
 
 export interface DeleteOptions {
+  /** Deletes a folder with its contents. Default false: a folder with entries fails with `BAD_REQUEST`. */
+  readonly recursive?: boolean | undefined
   /** That of a {@link FileInfo}. It deletes only that version of a file, and otherwise fails with `PRECONDITION_FAILED`. */
   readonly sha256?: string | undefined
 }
@@ -119,13 +121,14 @@ export function filesOf(files: FileSystem): Files {
       await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false, keepsOtherKind: true })
     },
     async delete(path: string, options?: DeleteOptions) {
-      // As the callback of `map`, it gets an index. So only a `sha256` is checked.
-      const sha256 = options?.sha256
-      checkOptions('files.delete', { sha256 }, { sha256: is.string })
+      // As the callback of `map`, it gets an index.
+      const given = typeof options === 'number' ? undefined : options
+      checkOptions('files.delete', given, { sha256: is.string, recursive: is.boolean })
+      const { sha256, recursive = false } = given ?? {}
       if (sha256 !== undefined)
         return void (await files.remove(fileNameOf(path), { only: (now) => now?.sha256 === sha256 }))
       const name = nameOf(path)
-      await (isFolderName(name) ? files.removeFolder(name) : files.remove(name))
+      await (isFolderName(name) ? files.removeFolder(name, recursive) : files.remove(name))
     },
     status: () => files.status(),
     scrub: () => files.scrub(),

@@ -115,7 +115,7 @@ export async function perform(node: SimulatedNode, request: Request): Promise<st
     }
     if (f === 'write') await files.write(path, streamOf(node, request))
     else if (f === 'move') await files.move(path, pathOf(key, 1 - side, isFolder), { overwrite: true })
-    else await files.delete(path)
+    else await files.delete(path, { recursive: true })
     return 'done'
   } catch (error) {
     if (error instanceof FileSystemError && error.code === 'NOT_FOUND') return null

@@ -32,7 +32,7 @@ export async function stat({ client, terminal, isJson }: Session, given: string)
   for (const [key, value] of Object.entries(file)) terminal.out(`${key.padEnd(9)}  ${value}`)
 }
 
-/** Deletes files and folders. For a folder with files it asks on a terminal, and warns in a script. */
+/** Deletes files and folders. For a folder with files it asks on a terminal, and needs `--recursive` in a script. */
 export async function rm({ client, terminal, isRecursive }: Session, ...names: readonly string[]): Promise<void> {
   const hasUser = Reflect.get(terminal.input ?? process.stdin, 'isTTY') === true && terminal.progress !== undefined
   for (const given of names) {
@@ -40,10 +40,10 @@ export async function rm({ client, terminal, isRecursive }: Session, ...names: r
     // The gateway refuses the root.
     const files = isRecursive || name === '' ? 0 : await filesBelow(client, name)
     const what = `the folder ${JSON.stringify(name)} with ${files} ${files === 1 ? 'file' : 'files'}`
-    if (files > 0 && hasUser && !(await confirms(`Delete ${what}? That cannot be undone.`, terminal)))
+    if (files > 0 && !hasUser) throw new CommandError(`Refused to delete ${what}. Pass --recursive if you mean that.`)
+    if (files > 0 && !(await confirms(`Delete ${what}? That cannot be undone.`, terminal)))
       throw new CommandError(`${JSON.stringify(name)} was not deleted. Answer "yes", or pass --recursive.`)
-    await client.remove(name)
-    if (files > 0 && !hasUser) terminal.err(`Warning: deleted ${what}. Pass --recursive to omit this warning.`)
+    await client.remove(name, isRecursive || files > 0)
   }
 }
 

@@ -111,6 +111,10 @@ export function answerDuringUpload(request: IncomingMessage, response: ServerRes
   request.on('data', () => {}).resume()
 }
 
+export function isRclone({ headers }: IncomingMessage): boolean {
+  return headers['user-agent']?.startsWith('rclone/') === true
+}
+
 export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }

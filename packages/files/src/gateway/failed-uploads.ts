@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { FileSystemError } from '../model/file-system-error.ts'
+import { isRclone } from './exchange.ts'
 
 /** rclone sends its DELETE a second after the failure, or later while it backs off, in ms. */
 const REMEMBER_MS = 60_000
@@ -15,8 +16,9 @@ export class FailedUploads {
   readonly #latest = new Map<string, symbol>()
 
   /** Call it at the start of each request. @throws {FileSystemError} CONFLICT, which rclone does not retry */
-  check({ method, url = '', headers }: IncomingMessage, response: ServerResponse): void {
-    if (!headers['user-agent']?.startsWith('rclone/')) return
+  check(request: IncomingMessage, response: ServerResponse): void {
+    if (!isRclone(request)) return
+    const { method, url = '' } = request
     if (method === 'PUT') this.#follow(url, response)
     if (method === 'DELETE' && this.#latest.delete(url)) {
       const advice = 'To delete the previous version, send the request again.'

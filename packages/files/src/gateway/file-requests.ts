@@ -5,7 +5,7 @@ import { visible } from '../model/format.ts'
 import { MAX_INLINE_BYTES, type Manifest } from '../model/manifest.ts'
 import { mediaTypeOf } from '../model/media-type.ts'
 import { isFolderName, pathOfName } from '../names/file-name.ts'
-import { badRequest, bodyOf, checkConditions, type Exchange, find, isNotFound } from './exchange.ts'
+import { badRequest, bodyOf, checkConditions, type Exchange, find, isNotFound, isRclone } from './exchange.ts'
 import { conditionsOf, isSameVersion, judgeConditions, preconditionFailed, type Validators } from './preconditions.ts'
 import { checkIfAndLocks, touchedByWrite } from './webdav/if-header.ts'
 import { modifiedMsOf, sha1Of, verified } from './webdav/owncloud.ts'
@@ -85,19 +85,17 @@ async function* followedBy(body: AsyncIterable<Uint8Array>, check: () => Promise
   await check()
 }
 
-/** Takes the name away, from a folder with all that is in it. */
+/** Deletes a file, or a folder with all that is in it. `Depth: 0` spares a folder with entries. */
 export async function answerDelete(exchange: Exchange): Promise<void> {
   const { files, request, response } = exchange
   const { name } = await find(exchange)
   if (name === '') throw badRequest('the root cannot be deleted', 'Delete the folders in it.')
-  if (isFolderName(name)) {
-    if (depthOf(request, 'infinity') !== 'infinity')
-      throw badRequest('a folder can only be deleted with its contents', 'Send Depth: infinity.')
-    checkConditions(request, await files.statFolder(name))
-  }
+  // rclone ends the path of a folder with a slash, so without one it means a file.
+  const meansFile = isRclone(request) && !isFolderName(exchange.name)
+  if (isFolderName(name)) checkConditions(request, await files.statFolder(name))
   const only = isFolderName(name) ? undefined : await conditionsOn(exchange)
   await checkIfAndLocks(exchange, async () => [{ name, isTree: true, isMember: true }])
-  if (isFolderName(name)) await files.removeFolder(name)
+  if (isFolderName(name)) await files.removeFolder(name, !meansFile && depthOf(request, 'infinity') === 'infinity')
   else await files.remove(name, { only })
   await files.locks.removeBelow(name)
   response.writeHead(204).end()

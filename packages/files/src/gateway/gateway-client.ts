@@ -94,8 +94,9 @@ export class GatewayClient {
     return response.headers
   }
 
-  async remove(name: string): Promise<void> {
-    const response = await this.#send('DELETE', pathOfName(name))
+  /** @param isRecursive whether it may be a folder with entries */
+  async remove(name: string, isRecursive = false): Promise<void> {
+    const response = await this.#send('DELETE', pathOfName(name), { Depth: isRecursive ? 'infinity' : '0' })
     response.resume()
   }
 

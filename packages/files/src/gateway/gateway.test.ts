@@ -421,6 +421,8 @@ withProgram('rclone', slowTest)('rclone stores, lists and fetches a folder over 
   await rclone('copy', source, ':webdav:rclone')
   const listed = await rclone('lsf', '-R', '--files-only', ':webdav:rclone')
   await rclone('copy', ':webdav:rclone', join(copy, 'tree'))
+  await rclone('purge', ':webdav:rclone')
+  t.notRegex(await rclone('lsf', ':webdav:'), /^rclone\/$/m)
 
   t.deepEqual(listed.trim().split('\n').sort(), Object.keys(TREE).sort())
   for (const [name, content] of Object.entries(TREE))

@@ -29,7 +29,7 @@ test('deleted, replaced and unfinished files free their blocks within minutes, a
   await world.during(files.delete('a'))
   await world.during(files.write('b', contentOf(6)))
   await world.during(files.move('d', 'c', { overwrite: true }))
-  await world.during(files.delete('e/'))
+  await world.during(files.delete('e/', { recursive: true }))
   await world.advance(4 * MINUTE)
 
   t.is(site.blocks.ids.size, 3)
@@ -84,7 +84,7 @@ for (const deleted of ['folder/file', 'folder/'])
     const site = await started()
     const { world, files } = site
     await world.during(files.write('folder/file', contentOf(1)))
-    await world.during(files.delete(deleted))
+    await world.during(files.delete(deleted, { recursive: true }))
     const first = await site.backUp()
     await world.advance(20_000)
     await world.during(files.write('again', contentOf(1)))

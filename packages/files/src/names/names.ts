@@ -65,8 +65,8 @@ export interface ChangeOptions {
 }
 
 export interface MoveOptions {
-  /** Whether to replace what has the new name, a file or a folder. Default true; false refuses with PRECONDITION_FAILED. */
-  readonly overwrite?: boolean | undefined
+  /** Whether to replace what has the new name: anything, or by default only a file. A refusal is PRECONDITION_FAILED. */
+  readonly overwrite?: boolean | 'file' | undefined
   readonly makeFolders?: boolean | undefined
   /** Whether a file never replaces a folder, nor a folder a file. WebDAV requires both. Default false. */
   readonly keepsOtherKind?: boolean | undefined
@@ -163,14 +163,15 @@ export class Names {
     return removed
   }
 
-  /** Removes a folder with all that is in it. @throws {FileSystemError} NOT_FOUND */
-  async removeFolder(name: string): Promise<void> {
-    await this.#attempt(async () => {
+  /** @param isRecursive whether it may have entries @throws {FileSystemError} NOT_FOUND | BAD_REQUEST */
+  async removeFolder(name: string, isRecursive: boolean): Promise<void> {
+    await this.#attempt(async (closed) => {
       const path = await this.#paths.walk(name)
       const { id, key, revision } = lastOf(path)
       if (path.missing.length > 0) throw notFound(name)
       if (id === ROOT) throw badRequest('the root cannot be removed', 'Remove the folders in it.')
-      await this.#batch([{ key, revision }, ...detachment(id, clusterMs(this.#system))])
+      if (isRecursive) await this.#batch([{ key, revision }, ...detachment(id, clusterMs(this.#system))])
+      else if (!(await this.#removeIfEmpty(lastOf(path), closed.get(closedKey(id))))) throw notEmpty(name)
     })
     await this.#closeEmpty(split(name).parent)
   }
@@ -314,7 +315,7 @@ export class Names {
   async #target(
     name: string,
     closed: ReadonlyMap<string, number>,
-    { overwrite = true, makeFolders, keepsOtherKind = false }: MoveOptions,
+    { overwrite = 'file', makeFolders, keepsOtherKind = false }: MoveOptions,
   ): Promise<{ changes(value: FileRow | FolderRow): readonly Change[] }> {
     const { parent, part } = split(name)
     const { id, changes } = await this.#folderFor(parent, closed, makeFolders)
@@ -325,6 +326,7 @@ export class Names {
     const replacesOther = now === undefined && !keepsOtherKind
     const replaced = replacesOther ? await this.#get(other) : now
     if (!overwrite && replaced !== undefined) throw refused(name, true)
+    if (overwrite === 'file' && replaced !== undefined && 'id' in replaced.value) throw folderInTheWay(name)
     return {
       changes: (value) => [
         { key, value, revision: now?.revision ?? 0 },
@@ -342,21 +344,28 @@ export class Names {
       if (name === '') return
       const { found, missing } = await this.#paths.walk(name)
       if (missing.length > 0) return
-      for (const { id, key, revision, row } of found.toReversed()) {
-        if (row.isLasting || !(await this.#isEmpty(id))) return
-        // From now on nobody adds an entry without noticing.
-        const mark = { key: closedKey(id), value: { closedMs: this.#system.clock.wall() }, ttlMs: CLOSED_MS }
-        const closed = await writeEvenIfFull(this.#rows, [{ ...mark, revision: 0 }])
-        if (!(await this.#isEmpty(id))) return void (await this.#batch([{ key: mark.key, revision: closed }]))
-        await this.#batch([
-          { key, revision },
-          { ...mark, revision: closed },
-        ])
-      }
+      for (const folder of found.toReversed()) if (folder.row.isLasting || !(await this.#removeIfEmpty(folder))) return
     } catch (error) {
       // Somebody uses the folder, or the names cannot be reached now: an empty folder does no harm.
       if (!(error instanceof TroupeError)) throw error
     }
+  }
+
+  /** @param markRevision that of a mark which an earlier attempt has left @returns false if the folder has an entry */
+  async #removeIfEmpty({ id, key, revision }: Path['found'][number], markRevision = 0): Promise<boolean> {
+    if (!(await this.#isEmpty(id))) return false
+    // From now on nobody adds an entry without noticing.
+    const mark = { key: closedKey(id), value: { closedMs: this.#system.clock.wall() }, ttlMs: CLOSED_MS }
+    const closed = await writeEvenIfFull(this.#rows, [{ ...mark, revision: markRevision }])
+    if (!(await this.#isEmpty(id))) {
+      await this.#batch([{ key: mark.key, revision: closed }])
+      return false
+    }
+    await this.#batch([
+      { key, revision },
+      { ...mark, revision: closed },
+    ])
+    return true
   }
 
   async #isEmpty(id: string): Promise<boolean> {
@@ -451,6 +460,17 @@ function refused(name: string, exists: boolean): FileSystemError {
   const advice = 'Look at what is there now, and decide again.'
   const state = exists ? 'exists, and the request may not change this version' : 'does not exist'
   return new FileSystemError('PRECONDITION_FAILED', `${shown(name)} ${state}`, advice)
+}
+
+function notEmpty(name: string): FileSystemError {
+  const advice = 'To delete it with its contents, pass "recursive", or send Depth: infinity.'
+  return badRequest(`the folder ${shown(name)} is not empty`, advice)
+}
+
+export function folderInTheWay(name: string): FileSystemError {
+  const advice =
+    'Name a path inside the folder. To replace it with all its contents, delete it first, or send Overwrite: T.'
+  return new FileSystemError('PRECONDITION_FAILED', `the destination ${shown(name)} is a folder`, advice)
 }
 
 function alreadyExists(name: string): FileSystemError {

@@ -79,9 +79,12 @@ async function change(/** @type {string} */ method, /** @type {string | null} */
   if (/^\.\.?$/.test(newName.value)) return 'A name cannot be “.” or “..”.'
   const newPath = location.pathname + encodeURIComponent(newName.value)
   const move = { Destination: newPath, Overwrite: 'F' }
-  const headers = { Accept: 'application/json', ...(method === 'MOVE' && move) }
+  // A folder may have taken the place of a file since the page was loaded.
+  const deletesFile = method === 'DELETE' && !path?.endsWith('/')
+  const headers = { Accept: 'application/json', ...(method === 'MOVE' && move), ...(deletesFile && { Depth: '0' }) }
   const answer = await fetch(location.origin + (path ?? newPath), { method, headers }).catch(() => null)
   if (answer?.status === (method === 'MKCOL' ? 405 : 412)) return 'This name already exists.'
+  if (deletesFile && answer?.status === 400) return 'This name belongs to a folder now. Reload the page.'
   if (!answer?.ok) return `That failed: ${reasonIn((await answer?.text()) ?? '')}`
   // A folder may disappear with its last entry.
   let folder = new URL(location.pathname, location.origin)

@@ -4,7 +4,7 @@ import { FileSystemError } from '../../model/file-system-error.ts'
 import { mediaTypeOf } from '../../model/media-type.ts'
 import { isFolderName, pathOfName } from '../../names/file-name.ts'
 import { locksIn, MAX_LOCK_MS, plain } from '../../names/locks.ts'
-import type { Entry, Folder, Listing } from '../../names/names.ts'
+import { type Entry, type Folder, folderInTheWay, type Listing } from '../../names/names.ts'
 import type { Lock } from '../../names/rows.ts'
 import {
   badRequest,
@@ -14,6 +14,7 @@ import {
   find,
   findOrNone,
   hasBody,
+  isRclone,
   nameOfUrl,
   parseTarget,
 } from '../exchange.ts'
@@ -139,6 +140,7 @@ async function answerCopyOrMove(exchange: Exchange): Promise<void> {
   else if (isFile || depth === 'infinity') await files.copy(from.name, to, options)
   else {
     if (replaced !== undefined && !overwrite) throw preconditionFailed()
+    if (overwrite === 'file' && replaced !== undefined && isFolderName(replaced.name)) throw folderInTheWay(to)
     if (replaced !== undefined) await remove(files, replaced)
     await files.makeFolder(to, { makeFolders: false })
     await files.setProperties(to, from.properties)
@@ -149,16 +151,23 @@ async function answerCopyOrMove(exchange: Exchange): Promise<void> {
   response.writeHead(replaced === undefined ? 201 : 204, { ...(!replaced && { 'Content-Length': 0 }) }).end()
 }
 
-/** @throws {FileSystemError} BAD_REQUEST @see RFC 4918, section 10.6 */
-function overwriteOf({ headers }: IncomingMessage): boolean {
-  const flag = String(headers.overwrite ?? 'T').toUpperCase()
+/**
+ * In RFC 4918, section 10.6, a missing header counts as T. Here it replaces no folder, whose files a mistaken path would erase. Neither
+ * does rclone, which sends T with each request.
+ *
+ * @throws {FileSystemError} BAD_REQUEST
+ */
+function overwriteOf(request: IncomingMessage): boolean | 'file' {
+  const { headers } = request
+  const flag = headers.overwrite?.toString().toUpperCase()
+  if (flag === undefined || (flag === 'T' && isRclone(request))) return 'file'
   if (flag === 'T' || flag === 'F') return flag === 'T'
   throw badRequest(`the Overwrite header is ${JSON.stringify(headers.overwrite)}`, 'Send T or F.')
 }
 
 /** With all that is in it. */
 async function remove(files: FileSystem, { name }: Entry | Folder): Promise<void> {
-  if (isFolderName(name)) await files.removeFolder(name)
+  if (isFolderName(name)) await files.removeFolder(name, true)
   else await files.remove(name)
 }
 
