@@ -75,13 +75,10 @@ slowTest('a payload that throws adds nothing, and leaves the transaction usable'
   t.deepEqual(await taken(), [])
 })
 
-slowTest('outside a transaction, a call commits only with requireTransaction: false', async (t) => {
+slowTest('outside a transaction, a call is rejected', async (t) => {
   const clients = [client, wrapped(pool), wrapped(pool, ({ rows }) => rows)]
   for (const each of clients) await t.throwsAsync(outbox(each).add('mails', 1), OUTSIDE)
   t.deepEqual(await taken(), [])
-
-  for (const each of clients) await outbox(each, { requireTransaction: false }).add('mails', 1)
-  t.is((await taken()).length, 3)
 })
 
 slowTest('an outbox rejects calls after its transaction, and serves the next one', async (t) => {

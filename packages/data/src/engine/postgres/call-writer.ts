@@ -12,13 +12,7 @@ import { methodOf, type SqlTransaction, type Statement, send, sqlStateOf, valueI
 /** The SQLSTATE codes of a missing schema and of a missing function. */
 const MISSING: readonly unknown[] = ['3F000', '42883']
 
-/** Its result is `first` for the first statement of a transaction. With the extended query protocol it is always `later`. */
-const MARK: Statement = {
-  parts: [
-    `SELECT set_config('troupe.mark', CASE statement_timestamp() WHEN now() THEN 'first' ELSE 'later' END, true) AS result`,
-  ],
-  values: [],
-}
+const MARK: Statement = { parts: [`SELECT set_config('troupe.mark', 'set', true) AS result`], values: [] }
 const IF_MARKED = ` WHERE current_setting('troupe.mark', true) <> ''`
 /** Only a transaction that has written has an id, so a statement that commits by itself has none yet. */
 const IF_WRITING = ' WHERE pg_current_xact_id_if_assigned() IS NOT NULL'
@@ -45,13 +39,11 @@ type Arguments = { readonly [Name in keyof typeof PARAMETERS]?: string | number 
 export class PostgresCallWriter implements CallWriter {
   readonly #client: SqlTransaction
   readonly #schema: string
-  readonly #requireTransaction: boolean
 
   /** @param schema a quoted identifier */
-  constructor(client: SqlTransaction, schema: string, requireTransaction: boolean) {
+  constructor(client: SqlTransaction, schema: string) {
     this.#client = client
     this.#schema = schema
-    this.#requireTransaction = requireTransaction
   }
 
   async addJob(queue: string, payload: Uint8Array, { at, ...options }: OutboxJobOptions): Promise<string> {
@@ -68,7 +60,7 @@ export class PostgresCallWriter implements CallWriter {
   }
 
   async #call(name: string, values: Arguments): Promise<unknown> {
-    const select = (condition = ''): Promise<unknown> =>
+    const select = (condition: string): Promise<unknown> =>
       this.#select(statementOf(`${this.#schema}.${name}`, values, condition))
     // The usual call takes one statement, and so keeps its place among statements that nobody awaits.
     const early = this.#isPgInTransaction() ? await select(IF_WRITING) : undefined
@@ -80,12 +72,8 @@ export class PostgresCallWriter implements CallWriter {
       throw new EngineError('query', `outbox: ${what}; pass a transaction, or a wrapper that returns its rows`)
     }
     const result = await select(IF_MARKED)
-    if (result !== undefined) return result
-    if (this.#requireTransaction) throw outsideTransaction()
-
-    // The transaction may have ended between the two statements. Then the mark was `later`, but a new one is `first`.
-    if (valueIn(marked) === 'later' && valueIn(await send(this.#client, MARK)) === 'first') throw outsideTransaction()
-    return select()
+    if (result === undefined) throw outsideTransaction()
+    return result
   }
 
   /** The status of a `pg` client is that after its last finished statement. A queued `ROLLBACK` may end the transaction. */
@@ -123,6 +111,6 @@ function statementOf(name: string, given: Arguments, condition: string): Stateme
 
 function outsideTransaction(): EngineError {
   const what = 'the client is a pool, or its transaction has ended or not begun, so nothing was added'
-  const wayOut = 'pass the transaction itself, and await each call inside it, or pass { requireTransaction: false }'
+  const wayOut = 'pass the transaction itself, and await each call inside it'
   return new EngineError('query', `outbox: ${what}; ${wayOut}`)
 }

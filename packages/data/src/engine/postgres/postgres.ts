@@ -101,10 +101,7 @@ function countHosts({ options = {} }: PostgresPool): number {
   return /^(\/|%2f)/i.test(host) ? 1 : host.split(/,|%2c/i).length
 }
 
-export interface OutboxOptions extends Pick<PostgresOptions, 'schema'> {
-  /** Whether a call outside a transaction is rejected. With false, it commits by itself. Default true. */
-  readonly requireTransaction?: boolean
-}
+export interface OutboxOptions extends Pick<PostgresOptions, 'schema'> {}
 
 /**
  * Adds jobs, starts runs and sends messages in the application's own transaction. The process need not be a node, and no node need
@@ -130,9 +127,9 @@ export function outbox(client: SqlTransaction, options: OutboxOptions = {}): Out
     const expected = 'the connection that runs the transaction, such as the result of pool.connect(), and not a pool'
     throw new InvalidOptionError('outbox', 'client', expected, typeof client)
   }
-  checkOptions('outbox', options, { schema: is.string, requireTransaction: is.boolean })
+  checkOptions('outbox', options, { schema: is.string })
   const schema = quotedSchema('outbox', options.schema ?? 'troupe')
-  return new Outbox(new PostgresCallWriter(client, schema, options.requireTransaction ?? true))
+  return new Outbox(new PostgresCallWriter(client, schema))
 }
 
 /**
