@@ -1,9 +1,10 @@
 // For the console, the command, the server and workflows: these may change with any version.
 
-export { KeyReusedError, nextTime } from '@troupe/strategies/internal'
+export { KeyReusedError, nextTime, ValueHash } from '@troupe/strategies/internal'
 export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
 export { groupIn } from './backup/format.ts'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
+export { keyFor, undoing } from './entities/api/undo-ids.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
 export {
   type Crashes,

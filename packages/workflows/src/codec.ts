@@ -1,5 +1,6 @@
 import { DataCodec, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
 import { KeyspaceLimitError } from '@troupe/data'
+import { ValueHash } from '@troupe/data/internal'
 
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
 
@@ -36,6 +37,11 @@ export function encodeJob(subject: string, value: unknown): Uint8Array {
 function tooLargeJob(excess: string): Error {
   const limit = 'at most 15 MiB is allowed, so store the data elsewhere and add its key'
   return new KeyspaceLimitError('value', `${excess}; ${limit}`)
+}
+
+/** A hash of an encoded value, in which the order of fields does not count. */
+export function hashOf(bytes: Uint8Array): number {
+  return new ValueHash(Number.POSITIVE_INFINITY).of(codec.decode(bytes))
 }
 
 export function areEqual(first: Uint8Array, second: Uint8Array): boolean {

@@ -292,7 +292,7 @@ test('each node finds a run and a job immediately after their commit', async (t)
     t.like(await ofRun('wait', (run) => run.follow()[Symbol.asyncIterator]().next()), { value: { status: 'running' } })
     t.true(await ofRun('wait', (run) => run.cancel()))
     t.true(await ofRun('wait', (run) => run.terminate()))
-    t.false(await ofRun('wait', (_, id) => checkouts.start(id, 'second')))
+    t.false(await ofRun('wait', (_, id) => checkouts.start(id, 'wait')))
     t.is(await ofJob({}, (id) => mails.result({ id })), undefined)
     t.like(await ofJob({ group: 'g', delayMs: DAY_MS }, (id) => mails.get(id)), { group: 'g' })
     t.true(await ofJob({ delayMs: 500 }, (id) => mails.cancel({ id })))
@@ -323,7 +323,7 @@ test('a request for a job that a full queue refuses says so, holds up no other o
 test('the outbox refuses each option that it cannot pass on', async (t) => {
   const { commit } = await shopOf()
   const passedOn = ['delayMs', 'at', 'priority', 'group', 'replace', 'attempts']
-  for (const name of WORK_OPTIONS) {
+  for (const name of [...WORK_OPTIONS, 'delay']) {
     const refuses = (work) => t.throwsAsync(commit(work), { message: new RegExp(`"${name}"`) })
     await refuses((outbox) => outbox.start(Checkout, 'a', 1, { [name]: 1 }))
     await refuses((outbox) => outbox.tell(Cart, 'a', 'add', 1, { [name]: 1 }))

@@ -28,7 +28,7 @@ async function start(runtime, engine) {
   const places = {
     entity: [(value) => boxes.get('k').ask('put', value), () => boxes.get('k').ask('take')],
     keyspace: [(value) => rows.put('k', value), async () => (await rows.get('k')).value],
-    workflow: [(value) => runs.run('k', value), () => runs.run('k', null)],
+    workflow: [(value) => runs.run('k', value), () => runs.get('k').result()],
     queue: [(value) => jobs.add(value, { id: 'k' }), async () => (await jobs.get('k')).payload],
   }
   return { system, log, places: Object.entries(places) }

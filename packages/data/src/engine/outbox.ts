@@ -9,9 +9,9 @@ import {
   FrameTooLargeError,
   is,
   type OptionCheck,
-  refuseWorkOptions,
   requireOptions,
 } from '@troupe/core/internal'
+import { keyFor } from '../entities/api/undo-ids.ts'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
 
@@ -147,7 +147,8 @@ export class Outbox {
   async add<T>(queue: string, payload: T, options: OutboxJobOptions = {}): Promise<string> {
     requireOptions('add', { queue }, { queue: isName(26) })
     checkJob(options)
-    return this.#writer.addJob(queue, encoded(payload), options)
+    const id = options.replace === true ? options.id : keyFor(options.id)
+    return this.#writer.addJob(queue, encoded(payload), { ...options, id })
   }
 
   /** Starts a run, unless one with that id exists. @param workflow its protocol, or `protocol<P>(name)` if it has its own `name` */
@@ -157,7 +158,7 @@ export class Outbox {
     ...input: Payload<P, 'run'>
   ): Promise<void> {
     requireOptions('start', { workflow: workflow?.id, id }, { workflow: isName(32), id: isText(0, 512) })
-    refuseWorkOptions('start', input[1])
+    refuseOptions('start', input[1])
     await this.#writer.startRun(workflow.id, id, encoded(input[0]))
   }
 
@@ -170,9 +171,16 @@ export class Outbox {
   ): Promise<void> {
     const checks = { type: isName(32), key: isText(0, 512), message: isText(1, 256) }
     requireOptions('tell', { type: type?.id, key, message }, checks)
-    refuseWorkOptions('tell', payload[1])
+    refuseOptions('tell', payload[1])
     await this.#writer.tell(type.id, key, message, encoded(payload[0]))
   }
+}
+
+/** A value such as 0 or null asks for nothing, and passes. */
+function refuseOptions(where: string, options: unknown): void {
+  const [name, value] = Object.entries(options ?? {}).find(([, given]) => given) ?? []
+  if (name !== undefined)
+    throw new InvalidOptionError(where, name, 'left out here; set it in a handler or a worker on a node', value)
 }
 
 function encoded(payload: unknown): Uint8Array {

@@ -506,13 +506,13 @@ test('HEAD has the status and headers of GET, and an empty POST may have any typ
   })
 })
 
-test('each unknown query parameter gets one warning, without its value', async (t) => {
-  const { post, listen, logged } = await setUp()
-  for (const _ of [1, 2]) await post('queues/mails?delay=60000&token=secret', { to: 'a' })
-  await listen(`${BOARD}/lines/stream?after=1&from=2`)
-  const names = logged.flatMap((line) => /unknown query parameter "(\w+)"/.exec(line)?.[1] ?? [])
-  t.deepEqual(names, ['delay', 'token', 'from'])
-  t.false(logged.join().includes('secret'))
+test('an unknown query parameter gives 400, unless it is a credential for admit', async (t) => {
+  const { post, raw } = await setUp()
+  const refused = { status: 400, body: { code: 'MALFORMED_REQUEST', outcome: 'not-sent' } }
+  for (const path of ['queues/mails?delay=60000', `${RUN}?delay=1`, `${BOARD}/write?id=1`])
+    t.like(await post(path, { to: 'a' }), refused)
+  t.like(await raw(`${BOARD}/lines/stream?from=2`, undefined, { method: 'GET' }), refused)
+  t.like(await post('queues/mails?token=a&access_token=b', { to: 'a' }), { status: 201 })
 })
 
 test('a schema that throws gives 500 with its cause in the log, and adds nothing', async (t) => {
@@ -958,6 +958,7 @@ test('a client starts, follows, signals and awaits a run, and another caller can
   t.is(await during(refunds.get('ada-1').status()), null)
   t.like(await post(RUN, { cents: 5 }), { status: 201, body: { id: 'ada-1', isNew: true } })
   t.like(await post(RUN, { cents: 6 }), { status: 200, body: { isNew: false } })
+  t.like(await post(RUN, { cents: 6 }, { headers: { 'idempotency-key': 'new' } }), { status: 422 })
 
   const eve = { as: 'eve' }
   for (const path of ['', '/follow', '/output', '/result']) t.is((await get(RUN + path, eve)).status, 403)

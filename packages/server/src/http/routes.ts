@@ -1,4 +1,4 @@
-import { JOB_OPTIONS, WORK_OPTIONS } from '@troupe/core/internal'
+import { JOB_OPTIONS } from '@troupe/core/internal'
 import { SHARED_PATH } from '../http-client/shared-connection.ts'
 import { Problem } from './problems.ts'
 
@@ -24,10 +24,8 @@ const RUN_ACTIONS: ReadonlyMap<string | undefined, Action> = new Map([
   ['cancel', { name: 'cancel', method: 'POST', mode: 'ask' }],
 ])
 
-/** A client might expect a POST to read these from its query. */
-const NO_PARAMETERS = ['payload', 'replace', ...JOB_OPTIONS]
-/** A start or an add also refuses the other `WORK_OPTIONS`, except with these values, which ask for nothing. */
-const UNSET = ['', '0', 'false', 'null']
+/** An `EventSource` can send a credential for `admit` only in its URL. @see RFC 6750, section 2.3 */
+const CREDENTIALS = ['access_token', 'token']
 
 const SHARED_ROUTE: Route = { collection: 'entities', type: '', key: '', name: '', method: 'POST', mode: 'shared' }
 
@@ -48,22 +46,18 @@ export function routeOf(prefix: string, method: string, url: string): Route {
   throw new Problem('METHOD_NOT_ALLOWED', `this route takes ${allow}`, { headers: { allow } })
 }
 
-/** @returns the parameters that the route does not read, which may be meant for `admit`. @throws {Problem} for one that cannot be */
-export function unknownParameters(route: Route, url: string): string[] {
+/** @throws {Problem} for a parameter that the route would ignore */
+export function checkParameters(route: Route, url: string): void {
   const known = parametersOf(route)
-  const query = queryOf(url)
-  const unknown = [...query.keys()].filter((name) => !known.includes(name))
-  const isWork = route.collection === 'queues' || (route.collection === 'workflows' && route.name === 'start')
-  const isRefused = (name: string): boolean =>
-    NO_PARAMETERS.includes(name) ||
-    (isWork && WORK_OPTIONS.some((one) => one === name) && !UNSET.includes(query.get(name)!))
-  const misplaced = route.method === 'POST' ? unknown.find(isRefused) : undefined
-  if (misplaced === undefined) return unknown
-  const wayOut = `send the payload as the body; only a POST of one job takes ${JOB_OPTIONS.join(', ')}, and only a node sets other options`
-  throw new Problem('MALFORMED_REQUEST', `this POST has no parameter "${misplaced}"; ${wayOut}`)
+  const unknown = [...queryOf(url).keys()].find((name) => !known.includes(name) && !CREDENTIALS.includes(name))
+  if (unknown === undefined) return
+  const own = `it takes ${known.join(', ') || 'none'}, and "admit" may read ${CREDENTIALS.join(' or ')}`
+  const body = route.method === 'POST' ? '; send the payload as the body, and set other options on a node' : ''
+  const name = JSON.stringify(unknown.slice(0, 40))
+  throw new Problem('MALFORMED_REQUEST', `this route has no parameter ${name}; ${own}${body}`)
 }
 
-export function parametersOf({ collection, mode }: Route): readonly string[] {
+function parametersOf({ collection, mode }: Route): readonly string[] {
   if (mode === 'add') return JOB_OPTIONS
   if (mode === 'stream') return ['after']
   if (mode === 'follow' && collection === 'entities') return ['payload']

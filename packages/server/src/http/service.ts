@@ -12,7 +12,7 @@ import { batchOf, checked, jobOf } from './jobs.ts'
 import { corsHeaders, foreignOrigin, preflightHeaders } from './origins.ts'
 import { headersFor, Problem, type ProblemDetails, problemOf } from './problems.ts'
 import { subscriptionProofs } from './proofs.ts'
-import { parametersOf, queryOf, type Route, routeOf, unknownParameters } from './routes.ts'
+import { checkParameters, queryOf, type Route, routeOf } from './routes.ts'
 import { SharedEvents, subscriptionsOf } from './shared-events.ts'
 import { type OpenWatches, openWatches, type Watch, type Watched } from './watches.ts'
 
@@ -20,9 +20,6 @@ import { type OpenWatches, openWatches, type Watch, type Watched } from './watch
 const FIRST_VALUE_MS = 15_000
 /** A request for a result waits this long by default, which is below the time limit of common proxies. */
 const RESULT_MS = 25_000
-
-/** After so many warnings of different query parameters, further ones are rate-limited. */
-const MAX_WARNED = 100
 
 /** All other requests count against the rate limit of subscriptions. */
 const MESSAGE_MODES: readonly Route['mode'][] = ['ask', 'add', 'batch']
@@ -91,7 +88,6 @@ export class HttpService {
   readonly #watches: OpenWatches
   /** By name. Each reads the current rules of `expose`. */
   readonly #types = new Map<string, ExposedType>()
-  readonly #warned = new Set<string>()
 
   constructor(system: ActorSystem, admission: RequestAdmission, path: string, origins: ReadonlySet<string>) {
     this.#system = system
@@ -163,7 +159,7 @@ export class HttpService {
       const retryAfter = String(Math.max(1, Math.ceil(excess.waitMs / 1_000)))
       throw new Problem('RATE_LIMITED', excess.error.message, { headers: { 'retry-after': retryAfter } })
     }
-    if (url.includes('?')) this.#warnOfParameters(route, url)
+    if (url.includes('?')) checkParameters(route, url)
     return request
   }
 
@@ -185,19 +181,6 @@ export class HttpService {
   /** The subject of a proof has the decoded URL, because `fetch` and proxies change the encoding of a GET. */
   #subjectOf(url: string, route: Route, { caller }: AdmittedRequest): string {
     return JSON.stringify([caller.id, this.#path, route, [...queryOf(url)]])
-  }
-
-  /** Each name gets one warning, because `admit` or a proxy may read it. */
-  #warnOfParameters(route: Route, url: string): void {
-    for (const name of unknownParameters(route, url)) {
-      const shown = JSON.stringify(name.slice(0, 40))
-      const known = parametersOf(route).join(', ') || 'none'
-      const line = `a request to ${route.collection} has the unknown query parameter ${shown}, which only "admit" can read; its route takes ${known}`
-      if (this.#warned.has(line)) continue
-      if (this.#warned.size >= MAX_WARNED) return void warnLimited(this.#system, line, undefined, 'query parameter')
-      this.#warned.add(line)
-      this.#system.log.warn(line)
-    }
   }
 
   /** A browser adds its cookies to the requests of any page, so those of a foreign page count for nothing, nor does what middleware has made of them. */

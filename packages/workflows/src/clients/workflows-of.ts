@@ -128,13 +128,17 @@ async function ask(request: FacadeRequest & Source): Promise<unknown> {
     throw markReplied(new InvalidOptionError('workflows', 'id', 'an id that does not start with $troupe/', key))
   const run = new WorkflowRun<AnyShape>(system, entity)
   // A run knows the ids of starts and signals, but not their requests. The entity compares those, in an ask without other effects.
-  if (fingerprint !== undefined && !isAutomatic)
-    await entity.askRequested('$info', undefined, { id: clientUid(`${name} ${id}`), fingerprint, timeoutMs })
+  const isCompared = fingerprint !== undefined && !isAutomatic
+  const infoAtFirst = isCompared
+    ? await entity.askRequested('$info', undefined, { id: clientUid(`${name} ${id}`), fingerprint, timeoutMs })
+    : undefined
   // A repeated start or cancel has no effect anyway, but its answer would be false.
   const once = isAutomatic ? { timeoutMs, id: AUTOMATIC_PREFIX + id } : { timeoutMs }
   if (name === 'start') {
     const trace = traced(internalsOf(system).tracing?.save(`step ${entity.type}`))
-    return entity.ask('$start', { input: encode('the input', payload), parent: null, ...trace }, once)
+    const started = entity.ask('$start', { input: encode('the input', payload), parent: null, ...trace }, once)
+    // A POST without a key is not compared, and neither is the repetition of the one that has started the run.
+    return id === undefined || infoAtFirst === null ? started.catch(asDuplicate) : started
   }
   if (name === 'cancel') return run.cancel(undefined, once)
   if (name === 'status') return shownInfo(await run.status({ timeoutMs }), request)
@@ -143,10 +147,18 @@ async function ask(request: FacadeRequest & Source): Promise<unknown> {
     throw markReplied(new InvalidOptionError('ask', 'name', 'a message that is not streamed', name))
   const options = id === undefined ? { timeoutMs } : { timeoutMs, id }
   return run.signal(name.slice(SIGNAL_PREFIX.length), payload, options).catch((error) => {
+    if (!(error instanceof WorkflowError) && fingerprint !== undefined) return void asDuplicate(error)
     if (!(error instanceof WorkflowError)) throw error
     if (error.reason === 'not-found') throw new RunRefusedError('RUN_NOT_FOUND', error.message)
     throw error.reason === 'ended' ? new RunRefusedError('RUN_ENDED', error.message) : markReplied(error)
   })
+}
+
+/** A schema may give the same request another output, for example by a default. */
+function asDuplicate(error: unknown): false {
+  const cause = (error as { readonly cause?: { readonly code?: unknown; readonly causeCode?: unknown } }).cause
+  if ((cause?.causeCode ?? cause?.code) === 'IDEMPOTENCY_KEY_REUSED') return false
+  throw error
 }
 
 async function resultOf(run: WorkflowRun<AnyShape>, request: FacadeRequest & Source): Promise<unknown> {

@@ -19,7 +19,7 @@ import {
   statusParts,
 } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities } from '@troupe/data'
-import { KeyReusedError } from '@troupe/data/internal'
+import { KeyReusedError, keyFor } from '@troupe/data/internal'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeJob } from '../codec.ts'
 import { withSchedules } from '../operations.ts'
@@ -275,7 +275,10 @@ export class Queue<T> {
     checkOptions('add', options, ADD)
     if (options.debounceMs !== undefined && options.id === undefined)
       throw new InvalidOptionError('add', 'id', 'set, because "debounceMs" is', undefined)
-    return await this.#add(this.#jobOf('add', payload, withoutDebounce('add', options)))
+    const plain = withoutDebounce('add', options)
+    // A replacement means the job that has this id.
+    const id = plain.replace === true ? plain.id : keyFor(plain.id)
+    return await this.#add(this.#jobOf('add', payload, id === plain.id ? plain : { ...plain, id }))
   }
 
   /** Checks a job of a client. @returns adds it, and rejects with `KeyReusedError` too @internal */

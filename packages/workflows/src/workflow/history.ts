@@ -199,7 +199,7 @@ export class History {
   readonly timers: Set<Entry> = new Set()
   /** False if a recovery from damaged files has lost the input, or a signal that a wait has taken. */
   canReplay = true
-  readonly #signalKeys = new Set<string>()
+  readonly #signalsByKey = new Map<string, Entry>()
   readonly #optional: ReadonlySet<number>
   readonly #rows: EntryRows
   #lastNumber = 0
@@ -244,7 +244,7 @@ export class History {
     else if (entry.kind === 'signal') this.signals.add(entry)
     else if (entry.kind !== 'input') this.calls.set(entry.name, entry)
     if (entry.formerName !== null && !this.renamed.has(entry.formerName)) this.renamed.set(entry.formerName, entry)
-    if (entry.kind === 'signal' && entry.id !== null) this.#signalKeys.add(signalKey(entry.name, entry.id))
+    if (entry.kind === 'signal' && entry.id !== null) this.#signalsByKey.set(signalKey(entry.name, entry.id), entry)
     if (entry.status === 'running') this.open.add(entry)
     if (entry.status === 'running' && entry.dueMs !== null) this.timers.add(entry)
     this.#lastNumber = entry.number
@@ -279,8 +279,8 @@ export class History {
     return [...this.open].find((one) => one.kind === 'child' && one.id === id)
   }
 
-  hasSignal(name: string, id: string | null): boolean {
-    return this.#signalKeys.has(signalKey(name, id))
+  signalWith(key: string): Entry | undefined {
+    return this.#signalsByKey.get(key)
   }
 
   /** @returns null if another call or signal fits */

@@ -85,6 +85,8 @@ export interface RunState
   progress?: Uint8Array
   /** The first number of an entry since the last `continueAsNew`. */
   generationStart?: number
+  /** The hash of the input of its start. Present beside `generationStart`, unless 0.5.0 has set that. */
+  inputHash?: number
   isTerminated?: true
   /** The last error of a step or an undo that keeps failing. */
   failing?: RunError

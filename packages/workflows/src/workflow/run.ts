@@ -1,6 +1,7 @@
 import type { Deferred, Handlers } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
+import { hashOf } from '../codec.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'
 import { Calls } from './calls.ts'
 import { discardRun } from './dead-runs.ts'
@@ -466,6 +467,7 @@ export class Run {
     this.#abandonCalls()
     const taken = [...history.entries.values()].filter((one) => one.kind === 'signal' && !history.signals.has(one))
     await this.signals.keepIds(taken)
+    if (state.generationStart === undefined) state.inputHash = hashOf(history.entries.get(1)!.value!)
     history.restart(input, this.#nowMs)
     this.calls.unload()
     Object.assign(state, {

@@ -1,4 +1,7 @@
+import { hash32 } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
+import { KeyReusedError } from '@troupe/data/internal'
+import { hashOf } from '../codec.ts'
 import type { Calls } from './calls.ts'
 import { type RunError, runError, thrownError } from './errors.ts'
 import { awaits, type Entry, signalKey } from './history.ts'
@@ -32,8 +35,10 @@ export class Signals {
     const calls = this.#calls
     if (status === null) return runError('not-found', 'no run has this id')
     const history = await calls.load()
-    if (history.hasSignal(name, id)) return null
-    if (id !== null && (await this.#earlierKeys()).includes(signalKey(name, id))) return null
+    const first = id === null ? undefined : await this.#hashOfFirst(signalKey(name, id))
+    if (first === null) return null
+    if (first !== undefined)
+      return first === hashOf(value) ? null : (this.#ctx.replyError(new KeyReusedError('id')) as never)
     if (!this.#run.isActive) return runError('ended', `it has ended as ${status}, and takes no signal`)
     const waits = [...history.open].filter((entry) => awaits(entry, name))
     const refusal = (waits.length === 0 ? history.refusalOfEntry('signal') : null) ?? history.refusalOf(value)
@@ -69,14 +74,30 @@ export class Signals {
 
   /** Remembers the ids of signals that leave the history, by `continueAsNew` or a retry. */
   async keepIds(signals: readonly Entry[]): Promise<void> {
-    const keys = signals.flatMap(({ name, id }) => (id === null ? [] : [signalKey(name, id)]))
-    if (keys.length === 0) return
-    this.#ctx.rows('signals').put('taken', [...(await this.#earlierKeys()), ...keys].slice(-KEPT_IDS))
+    const named = signals.filter(({ id }) => id !== null)
+    if (named.length === 0) return
+    const earlier = await this.#earlier()
+    for (const { name, id, value } of named) earlier.set(signalKey(name, id), hashOf(value!))
+    const kept = [...earlier].slice(-KEPT_IDS)
+    const keys = kept.map(([key]) => key)
+    this.#ctx.rows('signals').put('taken', keys)
+    this.#ctx.rows('signals').put('hashes', new Map(kept.map(([key, hash]) => [hash32(key), hash])))
   }
 
-  async #earlierKeys(): Promise<readonly string[]> {
-    if (this.#state.rewind === null) return []
-    return (await this.#ctx.rows<readonly string[], string>('signals').get('taken')) ?? []
+  /** The hash of the first signal with a key. Undefined if there was none; null if 0.5.0 has kept only its key. */
+  async #hashOfFirst(key: string): Promise<number | null | undefined> {
+    const saved = this.#calls.history.signalWith(key)
+    return saved === undefined ? (await this.#earlier()).get(key) : hashOf(saved.value!)
+  }
+
+  /** The keys of the signals that have left the history, with their hashes. 0.5.0 knows only the row of the keys. */
+  async #earlier(): Promise<Map<string, number | null>> {
+    if (this.#state.rewind === null) return new Map()
+    const [keys = [], hashes] = await Promise.all([
+      this.#ctx.rows<readonly string[], string>('signals').get('taken'),
+      this.#ctx.rows<ReadonlyMap<number, number | null>, string>('signals').get('hashes'),
+    ])
+    return new Map(keys.map((key) => [key, hashes?.get(hash32(key)) ?? null]))
   }
 }
 

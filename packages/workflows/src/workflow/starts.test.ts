@@ -57,7 +57,7 @@ test('a start with replace follows a run that has begun, also after a restart', 
   await stage.deploy()
   t.like(await stage.status(), { hasReplacement: true })
   await stage.during(stage.run.signal('go'))
-  for (let i = 0; i < 20; i++) t.false(await start('r', 'duplicate'))
+  for (let i = 0; i < 20; i++) t.false(await start('r', 'c'))
   await stage.world.advance(500)
   t.deepEqual(begins, ['hold', 'c'])
   t.deepEqual(await stage.timeline(), ['step begin completed'])

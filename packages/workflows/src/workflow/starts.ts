@@ -1,7 +1,8 @@
 import { toError, warnLimited } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
-import { areEqual } from '../codec.ts'
-import { decode, type History } from './history.ts'
+import { KeyReusedError } from '@troupe/data/internal'
+import { areEqual, hashOf } from '../codec.ts'
+import { decode, type EntryRow, entryOf, type History } from './history.ts'
 import {
   newRunState,
   type PlannedStart,
@@ -31,7 +32,7 @@ export class Starts {
 
   async start({ input, parent, trace }: Start): Promise<boolean> {
     const state = this.#state
-    if (state.status !== null && parent === null) return false
+    if (state.status !== null && parent === null) return (await this.#isRepeated(input)) ? false : this.#refuse()
     state.parent = parent
     return state.status === null ? this.#create({ input, plan: {}, ...traced(trace) }) : this.#run.retries.rejoin()
   }
@@ -40,7 +41,23 @@ export class Starts {
     let isNew = false
     if (this.#state.status === null) isNew = await this.#create(start)
     else if (start.plan.replace === true) isNew = await this.#replace(start)
+    else if (!(await this.#isRepeated(start.input))) return this.#refuse()
     return { isNew, slot: this.#run.limiter.request }
+  }
+
+  /** Whether the run, or the replacement that waits for its end, was started with this input. True if that is unknown. */
+  async #isRepeated(input: Uint8Array): Promise<boolean> {
+    const { next, generationStart, inputHash } = this.#state
+    const hash = hashOf(input)
+    if (next !== undefined && hash === hashOf((await this.#ctx.rows<Uint8Array, string>('next').get('input'))!))
+      return true
+    if (generationStart !== undefined) return (inputHash ?? hash) === hash
+    const row = await this.#ctx.rows<EntryRow, number>('history').get(1)
+    return row === undefined || hash === hashOf(entryOf(row).value!)
+  }
+
+  #refuse(): never {
+    return this.#ctx.replyError(new KeyReusedError('id')) as never
   }
 
   /** Replaces the run that has ended with its `next` one. */
@@ -78,7 +95,7 @@ export class Starts {
     ctx.cancel('$expire')
     const { lastNumber } = history
     const rewind = { lastNumber, obsolete: state.rewind?.obsolete ?? [] }
-    const fresh = { ...newRunState(), rewind, generationStart: lastNumber + 1 }
+    const fresh = { ...newRunState(), rewind, generationStart: lastNumber + 1, inputHash: hashOf(start.input) }
     for (const name of Object.keys(state)) if (!Object.hasOwn(fresh, name)) Reflect.deleteProperty(state, name)
     Object.assign(state, fresh)
     await this.#run.calls.reload()
@@ -151,6 +168,7 @@ export class Starts {
     delete state.trace
     Object.assign(state, traced(trace))
     history.update(history.entries.get(1)!, { value: input })
+    if (state.generationStart !== undefined) state.inputHash = hashOf(input)
     this.#setAttributes(input)
     const isDue = (this.#dueMsOf(plan, state.startedMs) ?? 0) <= this.#ctx.clock.wall()
     if (state.waitsFor === 'slot' && isDue && plan.group === state.group && plan.deadlineMs === state.deadlineMs) return

@@ -1,6 +1,6 @@
 import { Attempt, logRetry } from '@troupe/core/internal'
 import type { EntityContext, JobContext } from '@troupe/data'
-import { PERMIT, type Permit, RESUMED } from '@troupe/data/internal'
+import { PERMIT, type Permit, RESUMED, undoing } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
 import { stepError } from './blocks.ts'
 import type { Calls } from './calls.ts'
@@ -94,7 +94,10 @@ export class Steps {
 
   #undoOf({ name, options }: Call): (step: StepFields) => unknown {
     const { history } = this.#calls
-    return (step) => options.undo?.({ ...step, result: history.resultOf(history.calls.get(name)!) as never })
+    return (step) => {
+      const result = history.resultOf(history.calls.get(name)!) as never
+      return undoing(step.id, () => options.undo?.({ ...step, result }))
+    }
   }
 
   /** Also sends a result to the current owner of the run. Otherwise a step that always blocks would never be saved on a cluster. */

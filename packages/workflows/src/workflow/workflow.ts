@@ -106,8 +106,8 @@ export interface StepOptions<T> extends CallOptions {
   readonly formerly?: string
   /**
    * Reverts the step if the run fails or is cancelled, and is retried until it succeeds. It also runs for a step that failed or was
-   * interrupted, because such a step may have had an effect. Then `result` is undefined. `id` is that of the step, so add a suffix
-   * before you use it as the idempotency key of the undo.
+   * interrupted, because such a step may have had an effect. Then `result` is undefined. `id` is that of the step. An ask to an
+   * entity, a job or a signal that the undo sends with this id is no duplicate of the step's.
    */
   readonly undo?: (step: StepContext & { readonly result: T | undefined }) => unknown
 }

@@ -16,6 +16,7 @@ import {
   entities,
   type Live,
 } from '@troupe/data'
+import { keyFor } from '@troupe/data/internal'
 import { type EachOptions, each, type Progress } from '../bulk.ts'
 import { withSchedules } from '../operations.ts'
 import { isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS, withoutDebounce } from '../options.ts'
@@ -195,7 +196,7 @@ export class Workflows<P extends WorkflowShape> {
   /**
    * Starts a run, unless one with that id exists. Repeat the call if its outcome is unknown.
    *
-   * @returns whether the run is new, once it is saved
+   * @returns whether the run is new, once it is saved. Rejects with an `AskError` if that run has another input
    */
   async start(id: string, ...[input, options]: StartArguments<P, StartOptions>): Promise<boolean> {
     const { plan, waiting } = planOf(options as StartOptions | undefined)
@@ -402,7 +403,8 @@ export class WorkflowRun<P extends WorkflowShape> {
   }
 
   /**
-   * Saves a signal, which waits for a `ctx.waitFor`. With an `id`, repeating the call has no second effect.
+   * Saves a signal, which waits for a `ctx.waitFor`. With an `id`, repeating the call has no second effect, and another payload
+   * is refused with an `AskError`.
    *
    * @returns rejects with a {@link WorkflowError} if the run does not exist, has ended or is full
    */
@@ -412,7 +414,7 @@ export class WorkflowRun<P extends WorkflowShape> {
   ): Promise<void> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
     requireOptions('signal', { name, id }, { name: isName }, SIGNAL_OPTIONS)
-    const signal = { name, payload: encode(`the signal "${name}"`, payload), id: id ?? null }
+    const signal = { name, payload: encode(`the signal "${name}"`, payload), id: keyFor(id) ?? null }
     const refusal = await this.#ref.ask('$signal', signal, waiting)
     if (refusal !== null) throw this.#error(refusal)
   }

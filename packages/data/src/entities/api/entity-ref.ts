@@ -26,6 +26,7 @@ import { LocalSubscription } from '../live/subscription.ts'
 import type { Carried } from '../routing/pending.ts'
 import { HandlerRun } from './derived-ids.ts'
 import type { EntityTypes, JoinedType } from './types.ts'
+import { keyFor } from './undo-ids.ts'
 
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }
@@ -143,7 +144,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     const wrong = wrongId(carried?.id)
     if (wrong !== null) ask.reject('not-sent', 'not-serializable', wrong.message, { cause: wrong })
     else if (router === undefined) ask.reject('not-sent', 'not-found', this.#notJoined)
-    else router.ask(this, name, payload, ask, carried)
+    else router.ask(this, name, payload, ask, carried?.id ? { ...carried, id: keyFor(carried.id) } : carried)
   }
 
   get #notJoined(): string {
