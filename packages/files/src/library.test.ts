@@ -181,7 +181,7 @@ test.serial('each zone holds one replica of each block, and deleted files free t
   await world.advance(70_000)
   t.deepEqual((await blocks()).slice(3), [20, 20])
 
-  await world.during(on('c').delete('d/'))
+  await world.during(on('c').delete('d/', { recursive: true }))
   await world.advance(150_000)
   t.deepEqual(await blocks(), [0, 0, 0, 0, 0])
 })

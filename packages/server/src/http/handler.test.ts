@@ -169,7 +169,7 @@ test('a bad body, key or header gets a clear problem, and starts nothing', async
 test('a byte-order mark, a trailing slash, another letter case and an encoded slash give the clean result', async (t) => {
   const { raw, shop } = await setUp()
   const headers = { 'Content-Type': 'Application/JSON; Charset="UTF-8"', AUTHORIZATION: 'bearer ada' }
-  t.like(await raw('entities/board/ada%2F%C3%BC%20+/write/?x=1', '\uFEFF"tea"', { as: null, headers }), { body: 1 })
+  t.like(await raw('entities/board/ada%2F%C3%BC%20+/write/?token=1', '\uFEFF"tea"', { as: null, headers }), { body: 1 })
   t.deepEqual(shop.started, ['ada/ü +'])
   const deep = `${'['.repeat(48)}${']'.repeat(48)}`
   const text = String.raw`["\\",9007199254740991,"[[9007199254740993\"",0.12345678901234568,{"$ref":1}]`

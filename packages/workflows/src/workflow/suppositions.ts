@@ -40,10 +40,10 @@ export async function isIgnored(replay: Replay, call: Call): Promise<boolean> {
   return replay.outcome !== null || !getsAhead(replay, await suppose(replay, [call], failing, 'last'))
 }
 
-/** Whether the function ends without the result of a call. */
-export async function endsWithout(replay: Replay, call: Call): Promise<boolean> {
-  const { rehearsal } = await suppose(replay, [call], withholding, 'last')
-  return rehearsal.outcome !== null
+/** Whether the function ends at the same place without the result of `cause`, and so without the call `effect`. */
+export async function endsWithout(replay: Replay, cause: Call, effect: Call): Promise<boolean> {
+  const { rehearsal } = await suppose(replay, [cause], withholding, 'last')
+  return rehearsal.endedAfter === replay.endedAfter && !rehearsal.calls.has(effect.name)
 }
 
 /** Whether a step or a child would start after these calls. */

@@ -75,8 +75,8 @@ export class Unawaited {
     const candidates = [...work, ...(await this.#leadingToWork(timers))]
     const losers = new Set(await select(candidates, (some) => wasAwaited(replay, some)))
     const branches = Map.groupBy(new Set(candidates).difference(losers), ({ after }) => after)
-    for (const [after, calls] of branches.entries().take(MAX_EXAMINED))
-      if (await this.#hasBranchLost(after)) for (const call of calls) losers.add(call)
+    for (const calls of branches.values().take(MAX_EXAMINED))
+      if (await this.#hasBranchLost(calls[0]!)) for (const call of calls) losers.add(call)
 
     for (const call of losers) {
       const entry = this.#calls.history.calls.get(call.name)
@@ -85,14 +85,15 @@ export class Unawaited {
     }
   }
 
-  /** A function that has lost a race continues with further calls. @param order the result upon which it has made one of them */
-  async #hasBranchLost(order: number): Promise<boolean> {
+  /** A function that has lost a race continues, and may have made this call afterwards. */
+  async #hasBranchLost(last: Call): Promise<boolean> {
     const { replay } = this
     const byOrder = new Map(this.#calls.history.calls.values().map((entry) => [entry.order, entry.name]))
     byOrder.delete(0)
     const callAt = (at: number): Call | undefined => replay.calls.get(byOrder.get(at)!)
     const causes = new Set<Call>()
-    for (let call = callAt(order); call !== undefined && !causes.has(call); call = callAt(call.after)) causes.add(call)
+    for (let call = callAt(last.after); call !== undefined && !causes.has(call); call = callAt(call.after))
+      causes.add(call)
 
     // A binary search for the earliest cause that the function does not need.
     const latestFirst = [...causes]
@@ -100,7 +101,7 @@ export class Unawaited {
     let high = latestFirst.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (await endsWithout(replay, latestFirst[middle]!)) low = middle + 1
+      if (await endsWithout(replay, latestFirst[middle]!, last)) low = middle + 1
       else high = middle
     }
     return low > 0 && wasAwaited(replay, [latestFirst[low - 1]!])
