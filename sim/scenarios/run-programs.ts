@@ -1,14 +1,5 @@
-import { type Scenario, scenario } from '@troupe/testkit'
-import { Director, startNode } from './run-programs/director.ts'
+import type { Scenario } from '@troupe/testkit'
+import { programsOn } from './run-programs/scenario.ts'
 
-/** Generated programs of starts, signals, operators' actions, outages and restarts agree with the table of a run's states, on both stores. */
-export const runPrograms: Scenario = scenario({
-  name: 'run-programs',
-  nodes: 1,
-  // The program has its own faults. It runs in `settle`.
-  faults: false,
-  durationMs: 1,
-  convergeMs: 900_000,
-  start: startNode,
-  settle: (cluster) => new Director(cluster).run(),
-})
+/** Generated programs agree with the table of a run's states, and generated functions with a twin that is never evicted or restarted. */
+export const runPrograms: Scenario = programsOn('run-programs', false)

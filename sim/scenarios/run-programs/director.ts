@@ -10,6 +10,7 @@ import {
   workflow,
   workflows,
 } from '@troupe/workflows'
+import { openScripted } from './functions/comparison.ts'
 import { Model, SLACK_MS } from './model.ts'
 import { drawLimits, drawProgram, type Limits, type Line, printed } from './program.ts'
 
@@ -20,7 +21,7 @@ interface Order {
 
 /** The parts that outlive a process. */
 interface Shared {
-  terms?: { readonly hasEngine: boolean; readonly idleMs: number; readonly limits: Limits }
+  terms?: { readonly idleMs: number; readonly limits: Limits }
   orders?: Workflows<Order>
   model?: Model
   steps: number
@@ -31,20 +32,20 @@ const PATIENT = { timeoutMs: 60_000 } as const
 /** Longer than a slot rests after a cancel. */
 const SETTLE_MS = 500
 
-export async function startNode(node: SimulatedNode): Promise<void> {
+export async function startNode(node: SimulatedNode, hasEngine: boolean): Promise<void> {
   const { random } = node
   const shared = node.outside(sharedOf)
   shared.terms ??= {
-    hasEngine: random.below(2) === 0,
     idleMs: random.below(2) === 0 ? 500 : 60_000,
     limits: drawLimits(random),
   }
-  const { hasEngine, idleMs, limits } = shared.terms
+  const { idleMs, limits } = shared.terms
   const engine = hasEngine ? node.outside(memoryEngine) : null
   const membership = engine?.membership ?? { minMembers: 1, foundAfterMs: 10 }
   const system = await node.createSystem({ membership })
   store(system, engine === null ? { disk: node.disk } : { engine })
   shared.orders = workflows(system, orderOf(shared), { ...limits, idleMs, shards: 1 })
+  openScripted(node, system, idleMs)
 }
 
 /** A refusing service fails the run by two steps, and an outage blocks it. Otherwise it waits for its signal. */
@@ -162,8 +163,14 @@ export class Director {
   }
 
   async #request(line: Extract<Line, { id: string }>, input: number): Promise<boolean> {
-    if ('plan' in line)
-      return this.#orders.start(line.id, input, { ...line.plan, ...(line.op === 'replace' && { replace: true }) })
+    if ('plan' in line) {
+      const options = { ...line.plan, ...(line.op === 'replace' && { replace: true }) }
+      // Each start has a new input, so a duplicate is refused.
+      return this.#orders.start(line.id, input, options).catch((error) => {
+        if (line.op === 'start' && error.message.includes('already used')) return false
+        throw error
+      })
+    }
     const run = this.#orders.get(line.id)
     if (line.op !== 'signal') return run[line.op]()
     return run.signal('approve').then(() => true, asRefusal)
