@@ -12,7 +12,7 @@ import { deleteDetached } from './trees.ts'
 async function setUp(t: ExecutionContext) {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
-  const rows = joinStoredNames(system, true)
+  const rows = joinStoredNames(system, true, undefined, true)
   await rows.get('')
   const names = new Names(system, rows)
   const put = (...all: string[]) => Promise.all(all.map((name) => names.put(name, fileOf(name))))
@@ -75,7 +75,7 @@ test('a file is found by its present name, although others have moved its folder
   t.is((await names.file('a/b/c/file')).sha256, 'new')
   t.is((await names.file('z/c/file')).sha256, 'a/b/c/file')
   await refused('NOT_FOUND', names.file('a/b/kept'))
-  await others.removeFolder('a/')
+  await others.removeFolder('a/', true)
   t.is((await names.put('a/b/c/file', fileOf('newer'))).sha256, 'newer')
   t.is((await others.file('a/b/c/file')).sha256, 'newer')
 })
@@ -139,7 +139,8 @@ test('move gives a folder another name at once, and replaces what had it', async
   await put('a/b/1', 'a/2', 'target/old', 'file')
 
   await refused('PRECONDITION_FAILED', names.move('a/', 'target/', { overwrite: false }))
-  await names.move('a/', 'target/')
+  await refused('PRECONDITION_FAILED', names.move('a/', 'target/'))
+  await names.move('a/', 'target/', { overwrite: true })
   t.deepEqual(await tree(), ['target/', 'target/b/', 'target/b/1', 'target/2', 'file'])
   await names.move('file', 'target/b/2')
   await names.move('target/b/1', 'target/b/2')
@@ -203,21 +204,21 @@ test('a copy whose source is deleted meanwhile fails, and leaves its target', as
   const { batch } = rows
   rows.batch = async (...args) => {
     rows.batch = batch
-    await names.removeFolder('from/')
+    await names.removeFolder('from/', true)
     await deleteDetached(system, rows)
     return rows.batch(...args)
   }
 
-  await refused('UNAVAILABLE', names.copy('from/', 'to/'))
+  await refused('UNAVAILABLE', names.copy('from/', 'to/', { overwrite: true }))
   t.deepEqual(await tree(), ['to/', 'to/old'])
 })
 
 test('the rows of removed and replaced folders are deleted later', async (t) => {
   const { system, rows, names, put, refused } = await setUp(t)
   await put('a/b/c', 'a/d', 'e/f', 'kept/g')
-  await names.removeFolder('a/')
-  await names.move('kept/', 'e/')
-  await refused('BAD_REQUEST', names.removeFolder(''))
+  await names.removeFolder('a/', true)
+  await names.move('kept/', 'e/', { overwrite: true })
+  await refused('BAD_REQUEST', names.removeFolder('', true))
 
   await deleteDetached(system, rows)
 
