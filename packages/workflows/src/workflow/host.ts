@@ -22,6 +22,8 @@ export interface HostSettings extends Pick<Program, 'version' | 'code'> {
   readonly startVersion: number
   readonly attributes: Readonly<Record<string, (input: never) => unknown>>
   readonly keepMs: number
+  /** Whether a failed run stays, because the program has not chosen a `keepMs`. */
+  readonly keepsFailed: boolean
   readonly concurrency: number
   readonly runConcurrency: number
   readonly groupConcurrency: number

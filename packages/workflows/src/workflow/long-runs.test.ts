@@ -171,3 +171,16 @@ for (const [before, after] of [
 
     t.deepEqual([await isKept(after - DAY / 2), await isKept(DAY)], [true, false])
   })
+
+for (const keepMs of [undefined, 7 * DAY])
+  test(`a failed run ${keepMs ? 'is removed after keepMs' : 'outlasts the default keepMs'}`, async (t) => {
+    const runtime = manualRuntime()
+    const system = await createSystem({ name: 'a', runtime, log: false })
+    const code = async (_, input) => input ?? reject('no')
+    const runs = workflows(system, workflow(Flow, code), { shards: 1, keepMs })
+    await within(runtime, Promise.allSettled([runs.run('good', 1), runs.run('bad')]), 60_000)
+    await runtime.skip(30 * DAY)
+    await runtime.advance(5_000)
+
+    t.like(await within(runtime, runs.counts()), { completed: 0, failed: keepMs ? 0 : 1 })
+  })

@@ -62,11 +62,11 @@ function schedule(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> {
 /** Remembers the `keepMs` that the ended runs have, and applies another one to all of them. */
 function retention(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> {
   const { system, settings } = host
-  const state = ctx.state({ keepMs: KEEP_MS, next: null as string | null })
+  const state = ctx.state({ keepMs: KEEP_MS, keepsFailed: true, next: null as string | null })
   return {
     $checkRetention: finishing(() => {
-      if (state.keepMs === settings.keepMs) return
-      Object.assign(state, { keepMs: settings.keepMs, next: '' })
+      if (state.keepMs === settings.keepMs && state.keepsFailed === settings.keepsFailed) return
+      Object.assign(state, { keepMs: settings.keepMs, keepsFailed: settings.keepsFailed, next: '' })
       ctx.job('$applyRetention')
     }),
     $applyRetention: job(async (_, { signal }) => {

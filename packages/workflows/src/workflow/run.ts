@@ -245,10 +245,11 @@ export class Run {
 
   /** Removes a run that has ended, or sets the time for that. */
   #expire(): void {
-    const { endedMs, next } = this.state
+    const { endedMs, next, status } = this.state
+    const { keepMs, keepsFailed } = this.host.settings
     if (endedMs === null) return
     if (next !== undefined) return void this.ctx.alarm('$startNext', { afterMs: 0 })
-    const at = endedMs + this.host.settings.keepMs
+    const at = keepsFailed && status === 'failed' ? Number.POSITIVE_INFINITY : endedMs + keepMs
     if (at <= this.#nowMs) this.ctx.forget()
     else if (at === Number.POSITIVE_INFINITY) this.ctx.cancel('$expire')
     else this.ctx.alarm('$expire', { at })

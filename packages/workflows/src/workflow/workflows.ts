@@ -106,7 +106,7 @@ interface RetryOptions extends AskOptions {
 
 /** The options of `entities` apply, but `idleMs` defaults to 5,000. */
 export interface WorkflowsOptions extends EntitiesOptions {
-  /** The time after its end at which a run is removed, at least 1,000. A change also applies to the runs that have ended. Default 7 days. */
+  /** The time after its end at which a run is removed, at least 1,000. A change also applies to the runs that have ended. Default 7 days, but failed runs then stay. */
   readonly keepMs?: number
   /** Each node runs at most this many attempts of steps and undos concurrently. Default: no limit. */
   readonly concurrency?: number
@@ -146,7 +146,8 @@ export function workflows<P extends WorkflowShape>(
   } = options
   const { id, version, startVersion = version, attributes = {} } = definition
   const program = { version, startVersion, code: definition.code as Program['code'], attributes }
-  const settings = { id, ...program, keepMs, concurrency, runConcurrency, groupConcurrency, deadlineMs }
+  const retention = { keepMs, keepsFailed: options.keepMs === undefined }
+  const settings = { id, ...program, ...retention, concurrency, runConcurrency, groupConcurrency, deadlineMs }
   const { all } = joinOnce(
     system,
     `workflows ${options.name ?? id} ${id}`,
