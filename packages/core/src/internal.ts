@@ -71,6 +71,7 @@ export { within } from './system/time-limit.ts'
 
 // Errors and options
 
+export { attach, attached } from './actor/cell/work.ts'
 export { hasPrivateMembers } from './codec/hidden-state.ts'
 export {
   assert,
@@ -87,4 +88,3 @@ export {
   toError,
 } from './errors.ts'
 export { checkOptions, defined, is, type OptionCheck, requireOptions } from './options.ts'
-export { ContextValue } from './runtime/isolation.ts'

@@ -16,6 +16,8 @@ export interface Work {
   kind: 'blocking' | 'interleaved' | 'task' | 'ended'
   /** The message that has begun it, if any. */
   head: Head | null
+  /** See `attach`. */
+  attachment?: unknown
 }
 
 const running = /* @__PURE__ */ new ContextValue<Work>()
@@ -29,6 +31,15 @@ export function workOf(cell: Cell): Work | null {
   if (work?.cell === cell) return work.kind === 'ended' ? null : work
   const turn = cell.pendingOwn
   return turn === null || turn.isFollowed ? null : { cell, kind: 'blocking', head: turn.head }
+}
+
+/** Gives the running handler, which must be followed, a value that its awaits, callbacks and tasks find. A second context costs 2 µs. */
+export function attach(value: unknown): void {
+  if (running.value !== undefined) running.value.attachment = value
+}
+
+export function attached(): unknown {
+  return running.value?.attachment
 }
 
 /** Whether each handler of the current message has to be followed. */
@@ -67,6 +78,7 @@ export function follow(work: Work, call: () => unknown): unknown {
     work.kind = 'ended'
     work.head = null
   }
+  if (work.kind === 'task') work.attachment = attached()
   let promise = null as Promise<unknown> | null
   try {
     return running.run(work, () => {

@@ -14,6 +14,8 @@ import { Mailbox } from './mailbox.ts'
 
 /** Runs the user's code for the messages of an activation. The `Runner` of the floor above implements it. */
 export interface MessageRunner {
+  /** False until the setup has run. */
+  isQuery(name: string): boolean
   /** Adds a message to the mailbox. @param isUrgent whether it goes before all queued messages */
   enqueue(message: Inbound, isUrgent?: boolean): void
   /** Called when waiting messages may be able to run. */

@@ -6,7 +6,7 @@ import { KeyReusedError, ValueHash } from '@troupe/strategies/internal'
 import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { type Mode, REMEMBERED_MS } from '../format/region-protocol.ts'
-import { areDifferent, RequestId } from '../format/request-ids.ts'
+import { areDifferent, isDerived, RequestId } from '../format/request-ids.ts'
 import { Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { answerNow, answerWhenSaved, startCommit } from './commit.ts'
@@ -28,7 +28,8 @@ export function arrive(request: Request, refusal: Failure | null): void {
   const first = isRepeated ? activation.row.requests?.outcomeOf(request.sender, request.number) : undefined
   if (first !== undefined) answerWhenSaved(request, first ?? notKept())
   else if (refusal !== null) request.refuse(refusal)
-  else if (id !== null) arriveWithId(request, id)
+  // A query has no stored outcome to look up.
+  else if (id !== null && !(isDerived(id) && activation.runner.isQuery(request.name))) arriveWithId(request, id)
   else request.enqueue()
 }
 
@@ -96,12 +97,12 @@ export function answerDuplicates(request: Request, id: string, outcome: Outcome 
 function reuseOf(
   first: Pick<RequestId, 'fingerprint' | 'digest'> & { readonly name: string },
   name: string,
-  { id, fingerprint, digest, isDerived }: RequestId,
+  { id, fingerprint, digest }: RequestId,
 ): Failure | null {
   if (first.name !== name) {
     const expected = `unique, but this id was already used for a "${first.name}" request`
     return failureOf(markReplied(new InvalidOptionError('ask', 'id', expected, plainId(id))))
   }
   if (!areDifferent(first.fingerprint, fingerprint) && !areDifferent(first.digest, digest)) return null
-  return failureOf(new KeyReusedError(isDerived ? 'ask' : fingerprint ? 'Idempotency-Key' : 'id'))
+  return failureOf(new KeyReusedError(isDerived(id) ? 'ask' : fingerprint ? 'Idempotency-Key' : 'id'))
 }

@@ -31,6 +31,11 @@ async function bank({ way = 'ctx.ask', nodes = NODES } = {}) {
         ctx.unstash()
       },
       read: () => ctx.ask(ctx.entity(Payee, 'shop'), 'balance'),
+      payLater() {
+        const reply = ctx.reply()
+        ctx.task(async () => reply.resolve(await pay()))
+        return reply
+      },
       paid: () => state.paid,
     }
   }
@@ -84,6 +89,18 @@ test('a durable message that fails for days makes its asks once (E3)', async (t)
   hooks.after = async () => {}
   await cluster.world.advance(30_000)
   t.deepEqual(await totals(), [60, 60])
+})
+
+test('the task of a deferred reply makes its asks once through a failover (E3)', async (t) => {
+  const { cluster, totals, crashOnce } = await bank({ way: 'get' })
+  crashOnce()
+  t.deepEqual(
+    [await cluster.ask('ada', 'payLater'), await totals()],
+    [
+      [30, 60],
+      [60, 60],
+    ],
+  )
 })
 
 test('a repeated handler whose ask has another payload fails, and changes nothing more', async (t) => {

@@ -3,7 +3,7 @@
  * take effect again. So each gets an id, from the identity of the handled message and the ask's number among those with its target and
  * name. Every run derives the same ids.
  */
-import { ContextValue } from '@troupe/core/internal'
+import { attached } from '@troupe/core/internal'
 import { derivedId } from '../format/request-ids.ts'
 
 /** The numbers of asks, by the path of their target and their name. */
@@ -21,9 +21,7 @@ export interface Repeatable {
   readonly activation: { readonly path: string }
 }
 
-const running = /* @__PURE__ */ new ContextValue<HandlerRun>()
-
-/** One call of a handler, with all that it awaits or starts. */
+/** One call of a handler, with all that it awaits or starts. It is attached to that work. */
 export class HandlerRun {
   /** Null until its first ask. */
   counts: Map<string, number> | null = null
@@ -33,14 +31,10 @@ export class HandlerRun {
     this.#message = message
   }
 
-  call<T>(handler: () => T): T {
-    return running.run(this, handler)
-  }
-
   /** The id for an ask of the running code; undefined outside of a handler that may run again. */
   static nextId(target: string, name: string): string | undefined {
-    const run = running.value
-    if (run === undefined || run.#message.hasOutcome) return undefined
+    const run = attached()
+    if (!(run instanceof HandlerRun) || run.#message.hasOutcome) return undefined
     const { identity, isLasting, stashedAsks, activation } = run.#message
     if (identity === null) return undefined
     run.counts ??= new Map(stashedAsks)

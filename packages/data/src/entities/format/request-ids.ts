@@ -61,6 +61,10 @@ export function derivedId(source: string, number: number, isLasting: boolean): s
   return `${isLasting ? LASTING_PREFIX : DERIVED_PREFIX}${digestOf(encoder.encode(source))}/${number}`
 }
 
+export function isDerived(id: string): boolean {
+  return id.startsWith(DERIVED_PREFIX)
+}
+
 /** How long after its turn the outcome of a request is kept. */
 function keptMsOf(id: string): number {
   return id.startsWith(AUTOMATIC_PREFIX) && !id.startsWith(LASTING_PREFIX) ? REMEMBERED_MS : ID_KEPT_MS
@@ -109,7 +113,7 @@ export class RequestId {
     this.fingerprint = fingerprint
     this.digest = digest
     this.isAutomatic = given.startsWith(AUTOMATIC_PREFIX)
-    this.isDerived = id.startsWith(DERIVED_PREFIX)
+    this.isDerived = isDerived(id)
     this.keptMs = keptMsOf(given)
     this.row = idRow(key, id)
   }

@@ -7,7 +7,7 @@ import {
   type Origin,
   promiseOf,
 } from '@troupe/core/hooks/internal'
-import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
+import { type ActorRef, attach, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
 import { dueTime } from '@troupe/strategies/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
@@ -248,11 +248,13 @@ export class Life {
     this.origin = origin
     if (message !== null) message.isHandled = true
     this.#workBefore = message?.tracksChanges === true ? { open: new Set(this.#openWork), pipes: this.#pipes } : null
-    const { shard, key } = this.activation
+    const { shard, key, type } = this.activation
+    this.#handlerRun = message?.receipt != null && type.runsUsersHandlers ? new HandlerRun(message) : null
+    attach(this.#handlerRun)
     const isTimed = shard.busy.start()
     let promise: Promise<unknown> | null = null
     try {
-      const result = this.#call(message, handler, payload)
+      const result = handler.call(this.handlers, payload)
       promise = promiseOf(result)
       if (promise === null) return this.#finish(result, false, role)
     } catch (error) {
@@ -267,13 +269,6 @@ export class Life {
       this.#finish(result, isShared, role)
     }
     return promise.then(finish).catch((error) => this.#abort(error, origin))
-  }
-
-  #call(message: Inbound | null, handler: Handler, payload: unknown): unknown {
-    const mayRepeat = message?.receipt != null && this.activation.type.runsUsersHandlers
-    this.#handlerRun = mayRepeat ? new HandlerRun(message) : null
-    if (this.#handlerRun === null) return handler.call(this.handlers, payload)
-    return this.#handlerRun.call(() => handler.call(this.handlers, payload))
   }
 
   /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */

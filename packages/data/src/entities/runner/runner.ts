@@ -5,6 +5,7 @@ import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
 import { answerNow, reject } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
+import { handlerOf, roleOf } from '../api/handlers.ts'
 import { type Failure, failureOf } from '../format/outcome.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import { lend } from '../shard/lending.ts'
@@ -200,6 +201,11 @@ export class Runner implements MessageRunner {
   /** The ref behind `ctx.self`, which outlives evictions. */
   get address(): AnyRef {
     return this.#host.addresses.of(this.activation.key)
+  }
+
+  isQuery(name: string): boolean {
+    const handler = this.life && handlerOf(this.life.handlers, name)
+    return handler != null && roleOf(handler) === 'query'
   }
 
   /** Whether the latest setup has thrown. */
