@@ -1,4 +1,4 @@
-import { JOB_OPTIONS } from '@troupe/core/internal'
+import { JOB_OPTIONS, WORK_OPTIONS } from '@troupe/core/internal'
 import { SHARED_PATH } from '../http-client/shared-connection.ts'
 import { Problem } from './problems.ts'
 
@@ -26,6 +26,8 @@ const RUN_ACTIONS: ReadonlyMap<string | undefined, Action> = new Map([
 
 /** An `EventSource` can send a credential for `admit` only in its URL. @see RFC 6750, section 2.3 */
 const CREDENTIALS = ['access_token', 'token']
+/** The typed client passes on the `WORK_OPTIONS` of its caller. With these values, they ask for nothing. */
+const UNSET = ['', '0', 'false', 'null']
 
 const SHARED_ROUTE: Route = { collection: 'entities', type: '', key: '', name: '', method: 'POST', mode: 'shared' }
 
@@ -49,7 +51,11 @@ export function routeOf(prefix: string, method: string, url: string): Route {
 /** @throws {Problem} for a parameter that the route would ignore */
 export function checkParameters(route: Route, url: string): void {
   const known = parametersOf(route)
-  const unknown = [...queryOf(url).keys()].find((name) => !known.includes(name) && !CREDENTIALS.includes(name))
+  const isAccepted = ([name, value]: [string, string]): boolean =>
+    known.includes(name) ||
+    CREDENTIALS.includes(name) ||
+    (WORK_OPTIONS.some((one) => one === name) && UNSET.includes(value))
+  const [unknown] = [...queryOf(url)].find((parameter) => !isAccepted(parameter)) ?? []
   if (unknown === undefined) return
   const own = `it takes ${known.join(', ') || 'none'}, and "admit" may read ${CREDENTIALS.join(' or ')}`
   const body = route.method === 'POST' ? '; send the payload as the body, and set other options on a node' : ''
