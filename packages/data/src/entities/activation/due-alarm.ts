@@ -3,7 +3,7 @@ import { DEFAULT_RETRY, type GivenUp, slotOf, timeAfter } from '@troupe/strategi
 import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, isPlain } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
-import { decodeValue } from '../format/stored-values.ts'
+import { decodeValue, encodeValue } from '../format/stored-values.ts'
 import { errorTextOf } from '../shard/dead-letters.ts'
 import type { Waiting } from '../shard/waiting-work.ts'
 import { addsData } from '../turn/limits.ts'
@@ -195,5 +195,5 @@ export function addFailure(turn: Turn, { type, shard, key, path }: Activation, a
   }
   type.warn(line, `given up ${name}`, error)
   const givenUp: GivenUp = { name, id, payload, error: text }
-  turn.send({ type: type.name, key, name: onGiveUp, payload: codec.encode(givenUp, onGiveUp), trace: undefined })
+  turn.send({ type: type.name, key, name: onGiveUp, payload: encodeValue(type, givenUp).slice(), trace: undefined })
 }

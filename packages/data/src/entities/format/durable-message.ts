@@ -5,6 +5,7 @@ import { bytesOfChange } from '../../shards/shards.ts'
 import { plainName } from './callers.ts'
 import type { EntityCodec } from './codec.ts'
 import { OUTBOX } from './row-keys.ts'
+import { decodeValue } from './stored-values.ts'
 
 /** A message as its receiver has it. */
 export interface EncodedMessage {
@@ -109,7 +110,7 @@ export function decodePayload(
   message: EncodedMessage,
   codec: EntityCodec,
 ): { readonly caller: Caller | null; readonly payload: unknown } {
-  const stored = codec.decode(message.payload)
+  const stored = decodeValue(codec, message.payload)
   if (!hasCaller(message)) return { caller: null, payload: stored }
   const [caller, payload] = stored as readonly [Caller, unknown]
   return { caller, payload }

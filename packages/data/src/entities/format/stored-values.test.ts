@@ -180,3 +180,23 @@ test('a query that changes the state fails, and a change from a callback is not 
   await cluster.restart()
   t.is(await cluster.ask('x', 'all'), 'ABC')
 })
+
+test('the handler for giving up gets a payload with a cycle', async (t) => {
+  const cell = (ctx) => {
+    const state = ctx.state({ isCycle: null })
+    return {
+      start() {
+        const payload = {}
+        payload.self = payload
+        ctx.alarm('$ring', { afterMs: 1, attempts: 1, onGiveUp: '$failed' }, payload)
+      },
+      $ring: () => Promise.reject(new Error('no')),
+      $failed: ({ payload }) => (state.isCycle = payload.self === payload),
+      isCycle: query(() => state.isCycle),
+    }
+  }
+  const cluster = await EntityCluster.start({ cell })
+  await cluster.ask('x', 'start')
+  await cluster.world.advance(3_000)
+  t.true(await cluster.ask('x', 'isCycle'))
+})

@@ -151,6 +151,17 @@ test('a query waits while the nodes that run the entities have another function 
   await t.throwsAsync(cluster.during(counted), { message: /must declare the indexes alike/ })
 })
 
+test('a listing waits again when a program without its index takes a shard', async (t) => {
+  const { cluster, deploy } = await shop(150, { shards: 1 })
+  await deploy(BY_TOTAL)
+  const listing = cluster.entitiesOf().list({ where: { total: {} }, timeoutMs: 5_000 })
+  await cluster.during(listing.next())
+  const region = cluster.regionOf()
+  region.reload({ ...region.type.definition, index: {} })
+  await cluster.ask('149', 'set', 500)
+  await t.throwsAsync(cluster.during(Array.fromAsync(listing)), { code: 'KEYSPACE_UNAVAILABLE' })
+})
+
 test('indexed rejects while the nodes that run the entities lack the index', async (t) => {
   const { cluster } = await shop(1, { nodes: ['a', 'b'] })
   Object.assign(cluster.regionOf('front').type, {

@@ -116,8 +116,7 @@ export class SavedEntities {
   async *list(range: string | EntityListOptions): AsyncGenerator<ListedEntity<unknown>, void, undefined> {
     if (typeof range !== 'string') checkOptions('list', range, OPTIONS)
     const options: Bounded = withoutPrefix('list', range)
-    for await (const { entity } of this.#entities(await this.#select('list', options), options))
-      yield this.#listed(entity)
+    for await (const { entity } of this.#entities(this.#select('list', options), options)) yield this.#listed(entity)
   }
 
   async page(range: EntityPageOptions): Promise<EntityPage<unknown>> {
@@ -126,7 +125,7 @@ export class SavedEntities {
     const { limit = PAGE_ENTITIES } = options
     const found: Found[] = []
     // One more entity shows whether a page follows.
-    for await (const one of this.#entities(await this.#select('page', options), { ...options, limit: limit + 1 }))
+    for await (const one of this.#entities(this.#select('page', options), { ...options, limit: limit + 1 }))
       found.push(one)
     const items = found.slice(0, limit).map(({ entity }) => this.#listed(entity))
     return { items, cursor: found.length > limit ? cursorOf(found[limit - 1]!.row) : null }
@@ -136,7 +135,7 @@ export class SavedEntities {
     checkOptions('count', range, OPTIONS)
     const options: Bounded = withoutPrefix('count', range)
     const { limit = Number.POSITIVE_INFINITY } = options
-    const selection = await this.#select('count', options)
+    const selection = this.#select('count', options)
     const { start, end } = selection
     let count = 0
     if (!selection.isIndex) {
@@ -158,8 +157,12 @@ export class SavedEntities {
     if (Object.keys(index).length > 0) await this.#untilFilled(index, options)
   }
 
-  /** Waits until an owner has filled the indexes at each position. During a restore or a transfer, some positions have no owner. */
-  async #untilFilled(wanted: Indexes, options: AskOptions): Promise<void> {
+  /**
+   * Waits until an owner has filled the indexes at each position. During a restore or a transfer, some positions have no owner.
+   *
+   * @returns those owners, as `#owners` names them
+   */
+  #untilFilled(wanted: Indexes, options: AskOptions): Promise<string> {
     const { router, name, wrapsValues } = this.#type
     const indexes = Object.entries(wanted).map(([name, index]) => [name, isSorted(index)] as const)
     // A program that runs no entities may be built differently, and so have other texts for the same functions.
@@ -173,20 +176,27 @@ export class SavedEntities {
         return false
       })
     }
-    const read = async (): Promise<true | null> => {
+    const read = async (): Promise<string | null> => {
+      const owners = this.#owners()
       const shards = new Set(router.layout.ranges.map(({ shard }) => shard))
       const filled = await Promise.all([...shards].map(filledIn))
       const spans = filled.flatMap((answer) => answer || [])
       // In a rolling update, an index may have two meanings. Those of workflows keep theirs in all releases.
       const sources = new Set([...own, ...spans.flatMap(({ source }) => source ?? [])])
-      if (!filled.includes(false) && leaveNoGap(spans) && (wrapsValues || sources.size <= 1)) return true
+      if (!filled.includes(false) && leaveNoGap(spans) && (wrapsValues || sources.size <= 1)) return owners
       router.askForClaims()
       return null
     }
     const usual =
       'a large shard may need a longer timeoutMs, and all nodes that run the entities must declare the indexes alike'
     const why = (): string => failure?.message ?? router.problem() ?? usual
-    await this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why()}`)
+    return this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why()}`)
+  }
+
+  /** A text that changes when this node learns of a new claim. */
+  #owners(): string {
+    const { router } = this.#type
+    return router.layout.ranges.map(({ shard }) => `${shard} ${router.claimOf(shard)?.fence}`).join()
   }
 
   /** The stored rows of all shards from `start` to `end`, exclusive. */
@@ -200,12 +210,8 @@ export class SavedEntities {
     return this.#retry({}, request)
   }
 
-  /** The rows of a query, once its index is complete. */
-  async #select(call: string, options: Query & AskOptions): Promise<Selection> {
-    const { index = {} } = this.#type.definition
-    const selection = select(call, index, options)
-    if (selection.isIndex) await this.#untilFilled(indexesNamed(index, Object.keys(options.where!)), options)
-    return selection
+  #select(call: string, options: Query): Selection {
+    return select(call, this.#type.definition.index ?? {}, options)
   }
 
   #listed({ key, state, stateVersion }: EntityRow): ListedEntity<unknown> {
@@ -236,10 +242,11 @@ export class SavedEntities {
     first: Listing,
     pageRows: number,
     withEntities: boolean,
-    options: AskOptions,
+    options: Query & AskOptions,
   ): AsyncGenerator<MergedPage['rows'], void, undefined> {
     if (first.limit === 0 || first.start >= first.end!) return
-    const { shards, router, system } = this.#type
+    const { shards, router, system, definition } = this.#type
+    const wanted = options.where && indexesNamed(definition.index!, Object.keys(options.where))
     const merged = new MergedListing(system.extension(capacity).budget)
     const revisions = new Map<number, number>()
     const pageOf = async (listing: Listing, untilMs: number): Promise<MergedPage | null> => {
@@ -252,10 +259,14 @@ export class SavedEntities {
       const page = await merged.page(listing, { ranges, span: ALL_POSITIONS, read })
       return page !== null && withEntities ? this.#withEntities(page, { ranges }, revisions, untilMs) : page
     }
+    let owners: string | null = null
     try {
       for (let next: Listing | null = first; next !== null;) {
         const listing: Listing = next
+        if (wanted !== undefined && owners !== this.#owners()) owners = await this.#untilFilled(wanted, options)
         const page: MergedPage = await this.#retry(options, (untilMs) => pageOf(listing, untilMs))
+        // The new owner of a shard may have a program without the index.
+        if (wanted !== undefined && owners !== this.#owners()) continue
         yield page.rows
         next = page.next && { ...page.next, limit: pageRows }
       }
