@@ -190,13 +190,25 @@ export class Director {
       else if (line.to !== undefined) this.#call(line, line.to)
     }
     await Promise.all(running)
-    if (has(program, 'complete update'))
-      for (const node of this.#names.keys()) {
-        await this.#world.sleep(1_000)
-        await this.#fault({ op: 'update', node, n: 50 })
-      }
+    if (has(program, 'complete update')) await this.#completeUpdate()
     this.#journal.healedMs = this.#world.nowMs
     return this.#finish()
+  }
+
+  /** Updates each node. The queries by new indexes can end only after the last one. */
+  async #completeUpdate(): Promise<void> {
+    const listings: Promise<void>[] = []
+    await this.#world.sleep(1_000)
+    for (const [node, name] of this.#names.entries()) {
+      await this.#fault({ op: 'update', node, n: 50 })
+      await this.#world.sleep(1_000)
+      const updated = this.#cluster.nodes.get(name)
+      if (updated === undefined || !has(this.#journal.program, 'new indexes')) continue
+      for (const type of updated.outside(joinedOf).get(updated)?.keys() ?? [])
+        for (const index of ['added', 'changed'])
+          for (const parity of [0, 1]) listings.push(this.#list(updated, type, parity, index))
+    }
+    await Promise.all(listings)
   }
 
   async #startRush(running: Promise<void>[]): Promise<void> {
@@ -347,8 +359,8 @@ export class Director {
     this.#unsubscribes.getOrInsert(key, []).push(end)
   }
 
-  /** The odd entities are read from a range of the sorted index, a page at a time. */
-  async #list(node: SimulatedNode, type: string, parity: number | null): Promise<void> {
+  /** Without another index, the odd entities are read from a range of the sorted one, a page at a time. */
+  async #list(node: SimulatedNode, type: string, parity: number | null, index = 'parity'): Promise<void> {
     const { clock, listings } = this.#journal
     const atMs = clock.now()
     const all = node.outside(joinedOf).get(node)!.get(type)!
@@ -356,14 +368,14 @@ export class Director {
     const add = ({ key, state }: ListedEntity<Written>): void =>
       void found.push({ key: `${type}/${key}`, writes: state.writes.map(Math.abs) })
     try {
-      if (parity === 1) {
+      if (parity === 1 && index === 'parity') {
         let cursor: string | null = null
         do {
           const page: EntityPage<Written> = await all.page({ where: { sorted: { gt: 0 } }, limit: 1, cursor })
           for (const one of page.items) add(one)
           cursor = page.cursor
         } while (cursor !== null)
-      } else for await (const one of all.list<Written>(parity === null ? {} : { where: { parity } })) add(one)
+      } else for await (const one of all.list<Written>(parity === null ? {} : { where: { [index]: parity } })) add(one)
       listings.push({ type, parity, atMs, found })
     } catch (error) {
       if (!(error instanceof SystemStoppedError)) throw error

@@ -1,5 +1,6 @@
 import type { Random } from '@troupe/core'
-import { ADDED, FAILURES, has, type Op, type Part, type Program, ROUNDABOUT, SPLIT_BYTES } from './program.ts'
+import { ADDED, FAILURES, has, type Op, type Part, type Program, partsOf, ROUNDABOUT, SPLIT_BYTES } from './program.ts'
+import { RESHAPES } from './twin.ts'
 
 /** An operation, the percentage of programs that use it, and the values of its `n`. */
 type Feature = readonly [op: Op, percent: number, values?: readonly number[]]
@@ -19,6 +20,7 @@ const SETTINGS: readonly Feature[] = [
   ['constant initial', 15],
   ['random initial', 20],
   ['reuse payloads', 15],
+  ['rich payloads', 30],
 ]
 
 const CALLS: readonly Feature[] = [
@@ -60,6 +62,8 @@ const ENGINE_FAULTS: readonly Feature[] = [
 
 const STEPS: readonly Feature[] = [
   ['write', 100],
+  ['reshape', 50, RESHAPES],
+  ['read rich row', 25],
   ['silent event', 30],
   ['delete field', 15],
   ['read events', 40],
@@ -125,8 +129,8 @@ const WITH_BODY: readonly Op[] = [
   ...(['self', 'after', 'timer', 'every', 'pipe', 'self in answer'] as const),
   ...ROUNDABOUT,
 ]
-const IN_TASKS: readonly Op[] = ['write', 'silent event', 'append row', 'ctx.tell', 'alarm', 'job']
-const IN_BURSTS: readonly Op[] = ['write', 'append row', 'read rows', 'pad answer', 'ctx.tell']
+const IN_TASKS: readonly Op[] = ['write', 'reshape', 'silent event', 'append row', 'ctx.tell', 'alarm', 'job']
+const IN_BURSTS: readonly Op[] = ['write', 'reshape', 'append row', 'read rows', 'pad answer', 'ctx.tell']
 const MAX_DEPTH = 2
 const MAX_FAULTS = 3
 
@@ -148,6 +152,7 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
   const endings = some(ENDINGS)
   const hasPage = chance(20)
   const hasHang = chance(8)
+  const hasWritingQueries = chance(20)
   const addsType = chance(10)
   // A drained node needs a successor. It could also be the only updated node.
   const drawn = some(hasEngine ? [...FAULTS, ...ENGINE_FAULTS] : FAULTS).filter(
@@ -167,6 +172,8 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
     const count = depth > MAX_DEPTH ? 0 : random.below(4 - depth)
     const first: Part[] = chance(70) ? [{ op: 'write' }] : []
     const tells = features.filter(([op]) => op === 'ctx.tell')
+    const reshapes = features.filter(([op]) => op === 'reshape' && chance(50))
+    first.push(...reshapes.map((feature) => partOf(feature, depth)))
     const step = (): Part => partOf(pick(tells.length > 0 && chance(25) ? tells : features), depth, mayAlwaysFail)
     return [...first, ...Array.from({ length: count }, step)]
   }
@@ -183,6 +190,7 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
   const call = (node: number | 'page'): Part => {
     const part = { ...partOf(pick(chance(40) ? CALLS.slice(0, 1) : calls), 0), node, to: pick(keys) }
     if (has([part], 'follow', 'follow presence', 'stream rows', 'unsubscribe', 'list')) return part
+    if (hasWritingQueries && chance(15)) return { ...part, op: 'query', body: [{ op: 'query write' }] }
     if (part.op === 'query') return { ...part, body: chance(70) ? [{ op: 'read rows', n: pick([1, 2, 3]) }] : [] }
     if (hasHang && chance(15)) return { ...part, op: 'hasty ask', n: 300, body: [...stepsOf(steps, 1), { op: 'hang' }] }
     return { ...part, body: has([part], 'burst', 'stream') ? stepsOf(only(IN_BURSTS), 1) : handler(0, true) }
@@ -243,6 +251,24 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
     // The next lines run at about the time of a split by load. The nodes of an engine decide every 6 s.
     const splitMs = hasEngine ? pick([12_000, 18_000]) : 7_000
     program.splice(random.below(program.length), 0, surge, { op: 'wait', n: splitMs + 100 * random.below(20) })
+  }
+  if (chance(10) && !has(program, 'drain')) {
+    // The other nodes are updated at the end, and each updated node queries the indexes meanwhile.
+    program.unshift(
+      { op: 'new indexes' },
+      ...(has(program, 'complete update') ? [] : [{ op: 'complete update' } as const]),
+    )
+    program.splice(random.below(program.length), 0, { op: 'update', node: anyNode(), n: 50 })
+  }
+  if (chance(10)) {
+    // Cron alarms would make minutes slow.
+    const isQuiet = !has(partsOf(program), 'schedules', 'cron')
+    const to = pick(keys)
+    const tell = (...ending: Part[]): Part => ({ op: 'ctx.tell', to, body: [{ op: 'write' }, ...ending] })
+    const outage: Part = { op: 'outage', n: isQuiet ? pick([20_000, 150_000]) : 20_000 }
+    const sender = { op: 'ask', node: anyNode(), to: pick(keys) } as const
+    program.push({ ...sender, body: [tell(), tell(outage), tell()] }, { ...sender, body: [tell()] })
+    if (faults.length > 0) program.push({ op: 'wait', n: pick([100, 14_000]) }, { ...partOf(pick(faults), 0), to })
   }
   return program
 }

@@ -9,9 +9,10 @@ import {
   job,
   query,
 } from '@troupe/data'
-import { type Answer, failuresOf, type Journal, type Message, type Row, type Turn } from './journal.ts'
+import { type Answer, failuresOf, type Journal, type Message, type Row, recoveryOf, type Turn } from './journal.ts'
 import { Neighbours } from './neighbours.ts'
-import { ADDED, FAILURES, has, hasSchedules, type Part, partsOf, RETRY, settingOf } from './program.ts'
+import { ADDED, FAILURES, has, hasSchedules, type Op, type Part, partsOf, RETRY, settingOf } from './program.ts'
+import { isSample, newRich, type Rich, reshape, sample, shapeOf } from './twin.ts'
 
 /** Names a message of the journal, which has the steps to run. */
 export interface Payload {
@@ -19,6 +20,8 @@ export interface Payload {
   /** The sender sets it after the call. The receiver has a copy, and so never sees it. */
   isReused?: boolean
   readonly extra?: unknown
+  /** A `sample`, in the stored payloads of a program with `rich payloads`. */
+  readonly rich?: Rich
 }
 
 export interface Interpreted {
@@ -67,7 +70,9 @@ export interface Surroundings {
 
 interface State {
   writes: number[]
-  pad: Uint8Array | (() => void) | null
+  /** Bytes, or a value that cannot be stored. */
+  pad: { readonly length?: number } | null
+  readonly rich: Rich
   field?: boolean
   readonly token: number
 }
@@ -77,6 +82,8 @@ interface Event {
   readonly isSilent?: boolean
   readonly pad?: State['pad']
   readonly deletesField?: boolean
+  readonly reshapes?: number
+  readonly rich?: Rich
 }
 
 /** Periods of the cron alarms, in ms. */
@@ -87,13 +94,14 @@ export const PAGE = 'page'
 const NESTED_ASK_MS = 1_000
 const OVERDUE_MS = 100
 const HUGE_BYTES = 16_100_000
+const PAYLOAD_DIFFERS = 'E10 Invisible eviction: an event or a payload differs from its twin'
 const WRITE: readonly Part[] = [{ op: 'write' }]
 
 /** An entity that runs the steps of each message on its real context, and records them in the journal. */
 export function interpreter(type: string, node: Surroundings): Entity<Interpreted> {
   const { journal } = node
   const { program } = journal
-  const fresh = (token: number): State => ({ writes: [], pad: null, field: true, token })
+  const fresh = (token: number): State => ({ writes: [], pad: null, rich: newRich(), field: true, token })
   const constant = fresh(0)
   const setup = (ctx: EntityContext<Interpreted>): Handlers<Interpreted> => {
     const key = `${type}/${ctx.key}`
@@ -108,9 +116,11 @@ export function interpreter(type: string, node: Surroundings): Entity<Interprete
   return entity(PROTOCOLS[type]!, setup, {
     ...(has(partsOf(program), 'hang') && { overdueHandlerMs: OVERDUE_MS }),
     ...(node.isLimited && { maxInFlight: 2 }),
-    ...(has(program, 'list') && {
-      index: { parity, sorted: { sortBy: parity } },
-    }),
+    index: {
+      ...(has(program, 'list') && { parity, sorted: { sortBy: parity } }),
+      ...(has(program, 'new indexes') &&
+        (node.version === 1 ? { changed: () => 0 } : { changed: parity, added: { sortBy: parity } })),
+    },
   })
 }
 
@@ -163,8 +173,9 @@ class Life {
       // A field that a migration leaves out would get its default.
       return { ...old, field: old.field === true, writes: old.writes.map((id) => -id) }
     }
-    const keep = settingOf(journal.program, 'keep') ?? 1_000
-    if (key.startsWith('log')) this.#events = ctx.events(initial, this.#apply, { version, migrate, keep })
+    const keep = settingOf(journal.program, 'keep')
+    if (key.startsWith('log'))
+      this.#events = ctx.events(initial, this.#apply, { version, migrate, ...(keep && { keep }) })
     this.#state = this.#events?.state ?? ctx.state(initial, { version, migrate })
     if (has(journal.program, 'onFollow')) ctx.onFollow(({ id }, isPresent) => this.#followed(id, isPresent))
     if (!hasSchedules(journal.program, key)) return
@@ -174,11 +185,12 @@ class Life {
 
   handlers(): Handlers<Interpreted> {
     const behaviour = this.#behaviour
-    const run = ({ id, isReused }: Payload): Promise<Answer> | Answer => {
+    const run = ({ id, isReused, rich }: Payload): Promise<Answer> | Answer => {
       const message = this.#journal.messages[id]!
       const turn = this.#begin(message)
       const notice = (rule: string): unknown => this.#journal.noticed.push([rule, turn])
       if (isReused) notice('E1 Isolation: a payload is not a copy')
+      if (rich !== undefined && !isSample(rich)) notice(PAYLOAD_DIFFERS)
       if (this.#ctx.caller?.id !== (message.isOfPage ? PAGE : undefined)) notice('Callers: ctx.caller is wrong')
       if (behaviour !== this.#behaviour) notice('E12 An entity is an actor: become has no effect')
       if (this.#running !== null) notice('E12 An entity is an actor: handlers overlap')
@@ -201,6 +213,8 @@ class Life {
       gaveUp: ({ payload }: GivenUp<Payload>) => {
         const message = this.#journal.messages[payload.id]!
         message.isGivenUp = true
+        if (payload.rich !== undefined && !isSample(payload.rich))
+          this.#journal.noticed.push([PAYLOAD_DIFFERS, message.from as Turn])
         if (failuresOf(message) < RETRY.attempts)
           this.#journal.noticed.push(['E7 Alarms: an entity gives up early', message.from as Turn])
       },
@@ -249,7 +263,8 @@ class Life {
     if (turn === null && last?.message === null) last.precedesFailure = true
   }
 
-  readonly #apply = (state: State, { turn, isSilent, pad, deletesField }: Event): void => {
+  readonly #apply = (state: State, { turn, isSilent, pad, deletesField, reshapes }: Event): void => {
+    if (reshapes !== undefined) reshape(state.rich, reshapes)
     if (deletesField) delete state.field
     if (pad !== undefined) state.pad = pad
     if (!isSilent) state.writes.push(turn * this.#sign)
@@ -262,7 +277,11 @@ class Life {
 
   #change(event: Event): void {
     if (this.#events === null) this.#apply(this.#state, event)
-    else this.#events.add(event)
+    else this.#events.add(this.#enriched(event))
+  }
+
+  #enriched<T extends Event | Payload>(value: T): T {
+    return has(this.#journal.program, 'rich payloads') ? Object.assign(value, { rich: sample() }) : value
   }
 
   /** Version 1 returns a part of the state itself, which the entity has to copy. */
@@ -283,6 +302,7 @@ class Life {
       atMs: clock.now(),
       deadlineMs: remainingMs === null ? null : clock.now() + remainingMs,
       seen: { writes: [...this.#writes()], padBytes: pad?.length ?? 0, hasField: field === true, token },
+      shape: shapeOf(this.#state.rich),
       steps: [],
       settled: [],
       end: 'running',
@@ -307,7 +327,8 @@ class Life {
     if (from > 0) this.#returnedMs = this.#journal.clock.now()
     this.#isOver ||= has(steps, 'forget', 'stop')
     turn.end = 'answer'
-    return (this.#end(turn, message, steps.at(-1)) ?? { ...answer, writes: this.#writes() }) as Answer
+    const result = this.#end(turn, message, steps.at(-1))
+    return (result ?? { ...answer, writes: this.#writes(), shape: shapeOf(this.#state.rich) }) as Answer
   }
 
   /** @returns a promise if the handler has to wait */
@@ -343,6 +364,14 @@ class Life {
         )
       case 'write':
         return this.#change({ turn: turn.id })
+      case 'reshape':
+        this.#change({ turn: turn.id, isSilent: true, reshapes: n })
+        return ctx.rows('rich').put(0, this.#state.rich)
+      case 'read rich row':
+        return ctx
+          .rows('rich')
+          .get(0)
+          .then((row) => Object.assign(step, { found: shapeOf(row) }))
       case 'silent event':
         return this.#change({ turn: turn.id, isSilent: true })
       case 'pad':
@@ -350,9 +379,11 @@ class Life {
       case 'delete field':
         return this.#change({ turn: turn.id, isSilent: true, deletesField: true })
       case 'read events':
-        return this.#events
-          ?.read()
-          .then((all) => Object.assign(answer, { events: all.map(({ number, event }) => [number, event.turn]) }))
+        return this.#events?.read().then((all) => {
+          if (all.some(({ event }) => event.rich !== undefined && !isSample(event.rich)))
+            this.#journal.noticed.push([PAYLOAD_DIFFERS, turn])
+          Object.assign(answer, { events: all.map(({ number, event }) => [number, event.turn]) })
+        })
       case 'pad answer':
         return Object.assign(answer, { pad: new Uint8Array(n) })
       case 'ref in answer':
@@ -382,14 +413,16 @@ class Life {
       case 'ctx.ask':
         return this.#journal.await(sent!, ctx.ask(this.#refOf(to), 'run', own, { timeoutMs: NESTED_ASK_MS }))
       case 'alarm':
-        return send((payload) => ctx.alarm('run', { afterMs: n }, payload))
+        return send((payload) => ctx.alarm('run', { afterMs: n }, this.#enriched(payload)))
       case 'new alarm':
         if (name === 'run') return turn.steps.pop()
         return ctx.alarm(name, { at: ctx.clock.wall() + n }, own)
       case 'alarm with id':
-        return send((payload) => ctx.alarm('run', { afterMs: n, id: `${own.id % 2}`, ...RETRY }, payload))
+        return send((payload) =>
+          ctx.alarm('run', { afterMs: n, id: `${own.id % 2}`, ...RETRY }, this.#enriched(payload)),
+        )
       case 'job':
-        return send((payload) => ctx.job('work', payload, { id: `${own.id % 2}`, ...RETRY }))
+        return send((payload) => ctx.job('work', this.#enriched(payload), { id: `${own.id % 2}`, ...RETRY }))
       case 'list alarms':
         return Object.assign(step, {
           found: ctx.alarms().flatMap(({ payload }) => (payload as Payload | undefined)?.id ?? []),
@@ -409,6 +442,8 @@ class Life {
       case 'every':
         return this.#intervals.set(sent!, ctx.every(n, 'run', own))
       case 'pipe':
+        // The handler of the result has the caller of the request.
+        sent!.isOfPage = turn.message!.isOfPage
         return ctx.pipe(
           ctx.sleep(n).then(() => own),
           'run',
@@ -456,6 +491,10 @@ class Life {
       ctx.after(n, 'run', { id: this.#journal.send({ op: 'after', body: [{ op: step }] }, this.#key, turn).id })
     if (has([part], ...FAILURES)) return count('failure') < n ? this.#fail(turn, part) : undefined
     switch (op) {
+      case 'outage':
+        return this.#journal.clock.now() < recoveryOf(message)! ? this.#fail(turn, { op: 'throw' }) : undefined
+      case 'query write':
+        return this.#fail(turn, part) ?? { turn: turn.id }
       case 'refuse':
         turn.end = 'refusal'
         return ctx.replyError(new Error(`refused in turn ${turn.id}`))
@@ -490,7 +529,7 @@ class Life {
   /** Throws, or has an effect that the entity cannot save. */
   #fail(turn: Turn, { op }: Part): unknown {
     const ctx = this.#ctx
-    const bad = op.startsWith('huge') ? new Uint8Array(HUGE_BYTES) : (): void => {}
+    const bad = badValueOf(op)
     const extra = op.startsWith('plain ref') ? this.#node.plain : bad
     const id = turn.message!.id
     turn.end = 'failure'
@@ -501,9 +540,22 @@ class Life {
     const isHarmless = op.endsWith('answer') ? !isRemote : has(part.body!, 'forget')
     if (op === 'throw' || isHarmless) throw new Error(`thrown in turn ${turn.id}`)
     if (op.endsWith('answer')) return { turn: turn.id, bad }
-    if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
+    if (op === 'query write') this.#apply(this.#state, { turn: turn.id })
+    else if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
+    else if (op.endsWith('row')) ctx.rows('rich').put(0, { bad })
     else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra })
     else ctx.tell(this.#refOf(this.#key), 'run', { id, extra })
     return undefined
   }
+}
+
+class Money {
+  cents = 1
+}
+
+function badValueOf(op: Op): object {
+  if (op.startsWith('huge')) return new Uint8Array(HUGE_BYTES)
+  if (op.startsWith('instance')) return new Money()
+  if (op.startsWith('getter')) return Object.defineProperty({}, 'total', { enumerable: true, get: () => 1 })
+  return (): void => {}
 }

@@ -46,6 +46,8 @@ export interface Turn {
   readonly deadlineMs: number | null
   /** The state at its start. */
   readonly seen: Seen
+  /** The rich part of that state, by `shapeOf`. */
+  readonly shape: string
   /** The steps so far, including those of tasks that ran meanwhile. `found` is the result of a step that reads. */
   readonly steps: { readonly part: Part; readonly sent: Message | null; found?: unknown }[]
   /** The deferred replies that it has settled. */
@@ -71,6 +73,8 @@ export interface Seen {
 export interface Answer {
   readonly turn: number
   readonly writes?: readonly number[]
+  /** The rich part of the state after the turn, by `shapeOf`. */
+  readonly shape?: string
   readonly events?: readonly (readonly [number: number, turn: number])[]
   /** `ctx.self`, and the step whose body the asker tells it. */
   readonly self?: readonly [ref: Ref<{ call: (payload: { readonly id: number }) => void }>, step: number]
@@ -211,6 +215,12 @@ export class Journal {
 /** The number of failed attempts of an alarm or a job. The entity may count fewer, because a crash loses the last failure. */
 export function failuresOf({ turns, thrown }: Message): number {
   return turns.filter(({ end }) => end === 'failure').length + Math.min(1, thrown)
+}
+
+/** When the handler of a message recovers from its outage; null without one. */
+export function recoveryOf({ part, atMs }: Message): number | null {
+  const ending = part.body?.at(-1)
+  return ending?.op === 'outage' ? atMs + ending.n! : null
 }
 
 /** For `node.outside`. */

@@ -1,5 +1,5 @@
 import { BROKEN_SET_UP } from './interpreter.ts'
-import type { Journal, Message, Outcome, Subscription, Turn } from './journal.ts'
+import { type Journal, type Message, type Outcome, recoveryOf, type Subscription, type Turn } from './journal.ts'
 import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } from './model.ts'
 import { FAULTS, has, keysOf, type Op, RETRY, ROUNDABOUT } from './program.ts'
 import { judgeSubscriptions } from './subscriptions.ts'
@@ -13,6 +13,7 @@ const KEEPING: readonly Op[] = ['self', 'after', 'timer', 'pipe', 'self in answe
 /** Steps that change something each time. The others may find nothing to do, and then may run again. */
 const CHANGING: readonly Op[] = [
   'write',
+  'reshape',
   'append row',
   'put row',
   'ctx.tell',
@@ -255,7 +256,8 @@ class Judge {
     if (part.op === 'tell plain')
       return message.received === 0 && this.#isCalm(to) ? 'E5 Outbox: a message to a plain actor is lost' : null
     if (part.op !== 'ctx.tell') return null
-    const isGivenUp = isDeadLetter && this.#journal.discardedTypes.has(to.split('/')[0]!)
+    const isGivenUp =
+      isDeadLetter && recoveryOf(message) === null && this.#journal.discardedTypes.has(to.split('/')[0]!)
     if (!isHandled && !isGivenUp) return 'E5 Outbox: a message is lost'
     const isUndelivered = !isHandled || turns.at(-1)?.end === 'refusal'
     return isUndelivered && !isDeadLetter && this.#isCalm(to) ? 'E5 Outbox: a dead letter is not reported' : null

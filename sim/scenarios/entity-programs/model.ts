@@ -1,11 +1,14 @@
 import { PERIODS } from './interpreter.ts'
 import { failuresOf, type Journal, type Message, type Seen, type Turn } from './journal.ts'
 import { DURABLE, has, hasSchedules, RETRY, settingOf } from './program.ts'
+import { shapeOf, twinAfter } from './twin.ts'
 
 /** The reference model of one entity after a committed turn. It has no storage and no network. */
 export interface Snapshot extends Seen {
   /** For each event since the last `forget`, the id of its turn. */
   readonly events: readonly number[]
+  /** The changes that the twin of the state's rich part has had since the last `forget`. */
+  readonly reshapes: readonly number[]
   /** By key, the turn that wrote each row. The length of the array is above each key that was ever used. */
   readonly rows: readonly (number | undefined)[]
   readonly alarms: Readonly<Record<string, Alarm>>
@@ -36,6 +39,7 @@ const NEW: Snapshot = {
   hasField: true,
   token: null,
   events: [],
+  reshapes: [],
   rows: [undefined],
   alarms: {},
   turn: null,
@@ -79,7 +83,7 @@ export function historyOf(last: Snapshot): Snapshot[] {
 
 /** The answer to `view`. */
 export function viewOf({ program }: Journal, key: string, { writes, events }: Snapshot): readonly number[] {
-  return key.startsWith('log') ? events.slice(-(settingOf(program, 'keep') ?? 1_000)) : writes
+  return key.startsWith('log') ? events.slice(-(settingOf(program, 'keep') ?? events.length)) : writes
 }
 
 /** Whether a turn has anything to commit. */
@@ -122,6 +126,7 @@ function afterFailure(before: Snapshot, { message }: Turn): Snapshot[] {
 function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
   const writes = [...before.writes]
   const events = [...before.events]
+  const reshapes = [...before.reshapes]
   const rows = [...before.rows]
   const alarms = { ...before.alarms }
   let { padBytes, hasField, token } = before
@@ -139,19 +144,20 @@ function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
   for (const { part, sent } of turn.steps) {
     const { op, n = 0 } = part
     if (op === 'write') writes.push(turn.id)
+    if (op === 'reshape') reshapes.push(n)
     if (op === 'append row') rows.push(turn.id)
     if (op === 'put row') rows[n] = turn.id
     if (op === 'delete row' && n < rows.length) rows[n] = undefined
     if (op === 'pad') padBytes = n
     if (op === 'delete field') hasField = false
     if (op === 'write') token = turn.seen.token
-    if (has([part], 'write', 'pad', 'delete field', 'silent event')) events.push(turn.id)
+    if (has([part], 'write', 'reshape', 'pad', 'delete field', 'silent event')) events.push(turn.id)
     if (has([part], 'alarm', 'new alarm', 'alarm with id', 'job'))
       alarms[alarmOf(sent)!] = { message: sent, dueMs: sent!.atMs + n, periodMs: null }
     if (op === 'cron') alarms[op] = repeated(sent, PERIODS.cron, sent!.atMs)
     if (op === 'delete alarms') for (const name in alarms) if (alarms[name]!.message !== null) delete alarms[name]
   }
-  return { ...before, writes, padBytes, hasField, token, events, rows, alarms }
+  return { ...before, writes, padBytes, hasField, token, events, reshapes, rows, alarms }
 }
 
 /** Compares what a turn found and answered with the model. */
@@ -171,9 +177,18 @@ function mismatch(journal: Journal, model: Snapshot, turn: Turn): Complaint | nu
       model.hasField,
     ) ?? differs('E2 Atomic: a saved default of the state has changed', seen.token, model.token ?? seen.token)
   if (initial !== null) return initial
+  const rich = differs('E10 Invisible eviction: the state differs from its twin', turn.shape, twinOf(model))
+  if (rich !== null) return rich
   for (const [i, { part, found }] of turn.steps.entries()) {
     if (found === undefined) continue
-    const { rows, alarms } = applied(journal, model, { ...turn, steps: turn.steps.slice(0, i) })
+    const current = applied(journal, model, { ...turn, steps: turn.steps.slice(0, i) })
+    const { rows, alarms, reshapes } = current
+    if (part.op === 'read rich row') {
+      const expected = reshapes.length === 0 ? shapeOf(undefined) : twinOf(current)
+      const wrong = differs('E10 Invisible eviction: a row differs from its twin', found, expected)
+      if (wrong !== null) return wrong
+      continue
+    }
     const all = rows.flatMap((value, key) => (value === undefined ? [] : [{ key, value }]))
     const ids = Object.values(alarms).flatMap((alarm) => alarm.message?.id ?? [])
     // The model deletes an alarm when a turn handles or stashes it, and the entity when its last turn ends.
@@ -205,15 +220,26 @@ function mismatch(journal: Journal, model: Snapshot, turn: Turn): Complaint | nu
     // Wall clocks count whole ms.
     if (turn.atMs + 1 < (alarm?.dueMs ?? 0)) return { rule: 'E7 Alarms: an alarm rings early', detail }
   }
-  const { writes, events } = answerOf(journal, turn) ?? {}
+  const { writes, events, shape } = answerOf(journal, turn) ?? {}
+  const after = applied(journal, model, turn)
   const kept = viewOf(journal, turn.key, model)
   const numbered = kept.map((id, i) => [model.events.length - kept.length + i + 1, id])
   // The events of a task may be committed only with this turn.
   const areEventsKnown = events !== undefined && model.turn?.message !== null
   return (
-    (writes ? differs('E1 Isolation: an answer is not a copy', writes, applied(journal, model, turn).writes) : null) ??
+    (writes ? differs('E1 Isolation: an answer is not a copy', writes, after.writes) : null) ??
+    (shape ? differs('E10 Invisible eviction: an answer differs from that of the twin', shape, twinOf(after)) : null) ??
     (areEventsKnown ? differs('E2 Atomic: the events differ from the committed ones', events, numbered) : null)
   )
+}
+
+/** The shapes of twins, by their changes. The judge replays all turns many times. */
+const twins = new Map<string, string>()
+const MAX_TWINS = 10_000
+
+function twinOf({ reshapes }: Snapshot): string {
+  if (twins.size > MAX_TWINS) twins.clear()
+  return twins.getOrInsertComputed(reshapes.join(''), () => shapeOf(twinAfter(reshapes)))
 }
 
 function answerOf({ messages }: Journal, turn: Turn) {

@@ -1,7 +1,7 @@
 /** The operator of a program. It gives up the durable messages that keep failing, as `troupe waiting --dead-letter` does. */
 import { statusParts } from '@troupe/core/internal'
 import type { SimulatedNode } from '@troupe/testkit'
-import type { Journal, Message } from './journal.ts'
+import { type Journal, type Message, recoveryOf } from './journal.ts'
 
 /** The operator leaves a message alone until it has failed this often, which takes longer than the status needs to report it. */
 const PATIENCE = 8
@@ -26,6 +26,10 @@ export class Operator {
   /** Gives an order if a message is stuck, and no other order is running. */
   check(nodes: readonly SimulatedNode[]): void {
     const journal = this.#journal
+    // An order gives up all failing work of a type, so it waits for the outages, and for the retry after each.
+    const isInOutage = (message: Message): boolean =>
+      recoveryOf(message) !== null && journal.clock.now() < recoveryOf(message)! + 2 * RETRY_MS
+    if (journal.messages.some((message) => isInOutage(message) && message.turns.length > 0)) return
     const stuck = journal.messages.find((message) => isStuck(message, journal.clock.now()))
     if (stuck === undefined || nodes.some(({ system }) => system.uid === this.#busyUid)) return
     const type = stuck.to.split('/')[0]!

@@ -4,6 +4,7 @@ import type { EntityContext } from '@troupe/data'
 export type Setting =
   | ('idleMs' | 'maxActive' | 'shards' | 'keep' | 'schedules' | 'onFollow')
   | ('constant initial' | 'random initial' | 'reuse payloads' | 'complete update')
+  | ('rich payloads' | 'new indexes')
 
 /** Calls of a node or of the page. `n` is the timeout of a hasty ask, the id of an ask, the number of asks in a burst or stream, the time that a consumer takes for a row, or the value in the index for a list (2 lists all entities). */
 export type Call =
@@ -44,9 +45,10 @@ export const FAULTS = [
 ] as const
 export type Fault = (typeof FAULTS)[number]
 
-/** Steps that a turn commits. `n` is a size in bytes, a delay in ms, or the key of a row. */
+/** Steps that a turn commits. `n` is a size in bytes, a delay in ms, the key of a row, or the change of a `reshape`. */
 export const DURABLE = [
   'write',
+  'reshape',
   'silent event',
   'pad',
   'delete field',
@@ -74,6 +76,10 @@ export const FAILURES = [
   'plain ref in alarm',
   'huge message',
   'function in answer',
+  'instance in state',
+  'instance in row',
+  'instance in alarm',
+  'getter in state',
 ] as const
 
 /** Steps that send their body to the entity itself after `n` ms. */
@@ -85,8 +91,13 @@ export const ROUNDABOUT = ['child', 'watch child', 'watch', 'give self', 'regist
 /** Steps with other actors that send nothing. The child of a `link` fails after `n` ms. */
 export type Neighbourly = 'stop children' | 'unwatch' | 'link' | 'unlink' | 'find' | 'onStop'
 
-/** Steps that end a handler. Without one, the handler answers with its state. */
-export type Ending = 'refuse' | 'forward' | 'forward to stopped' | 'reply by timer' | 'reply by task' | 'stash'
+/**
+ * Steps that end a handler. Without one, the handler answers with its state. An `outage` throws until `n` ms after its message was sent.
+ * A `query write` changes the state in a query.
+ */
+export type Ending =
+  | ('refuse' | 'forward' | 'forward to stopped' | 'reply by timer' | 'reply by task' | 'stash')
+  | ('outage' | 'query write')
 
 export type Step =
   | (typeof DURABLE)[number]
@@ -96,7 +107,16 @@ export type Step =
   | Neighbourly
   | Ending
   | ('sleep' | 'hang' | 'task' | 'ctx.ask' | 'become' | 'stop' | 'settle' | 'unstash')
-  | ('read events' | 'read rows' | 'list alarms' | 'job step' | 'pad answer' | 'ref in answer' | 'self in answer')
+  | (
+      | 'read events'
+      | 'read rows'
+      | 'read rich row'
+      | 'list alarms'
+      | 'job step'
+      | 'pad answer'
+      | 'ref in answer'
+      | 'self in answer'
+    )
 
 export type Op = Setting | Call | Fault | Step | 'wait'
 
