@@ -88,3 +88,4 @@ export {
   toError,
 } from './errors.ts'
 export { checkOptions, defined, is, type OptionCheck, requireOptions } from './options.ts'
+export { ContextValue } from './runtime/isolation.ts'
