@@ -94,7 +94,7 @@ test.serial('blocks stay when their node starts with other names, and a fault sa
   const startAndWrite = async () => {
     const system = await createSystem({ name: 'alone', log: false })
     t.teardown(() => system.stop())
-    const names = joinStoredNames(system, true)
+    const names = joinStoredNames(system, true, undefined, true)
     const blocks = await BlockDisk.open(folder)
     startStorage(system, { names, blocks, minCopies: 1, timing: { periodMs: 10, unusedMs: 60_000 } })
     const files = new FileSystem({ system, names }, 1)
