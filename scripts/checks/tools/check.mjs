@@ -166,7 +166,7 @@ function runPrograms(home, command, programs = PROGRAMS) {
     write(place, { 'program.ts': program, 'program.js': transformSync(program, { loader: 'ts' }).code })
     const { stdout, all } = run(command, place)
     expectOutput(program, stdout)
-    assert.doesNotMatch(all, /cannot load the package lmdb|TROUPE_NO_LOCK/)
+    assert.doesNotMatch(all, /cannot load the package lmdb/)
   }
 }
 

@@ -1,7 +1,9 @@
-import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { mkdtempDisposable } from 'node:fs/promises'
 import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { nodeDisk } from '@troupe/core/node-disk'
 import { coloured, DONE, FAILED, plain, type Terminal } from '../terminal.ts'
 import { readJsonFile } from '../text-file.ts'
 
@@ -27,7 +29,7 @@ export async function doctor(options: DoctorOptions, terminal: Terminal): Promis
     node(),
     moduleType(terminal.folder),
     decoder(),
-    locks(),
+    await locks(),
     ...(await engineFindings(options, terminal)),
   ]
   if (options.json) terminal.out(JSON.stringify(findings))
@@ -68,10 +70,13 @@ function decoder(): Finding {
   return { name: 'decoder', isGood: isNative, found, advice }
 }
 
-function locks(): Finding {
-  if (process.platform !== 'linux')
-    return { name: 'file locks', isGood: true, found: 'provided by the operating system', advice: '' }
-  const isThere = spawnSync('flock', ['--version']).error === undefined
-  const advice = 'Install util-linux. Without it two processes could open the same data folder.'
-  return { name: 'file locks', isGood: isThere, found: isThere ? 'flock' : 'flock not found', advice }
+async function locks(): Promise<Finding> {
+  const name = 'file locks'
+  try {
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-doctor-'))
+    await (await nodeDisk(folder.path).lock!('doctor')).release()
+    return { name, isGood: true, found: 'provided by the operating system', advice: '' }
+  } catch (error) {
+    return { name, isGood: false, found: 'not available', advice: `No data folder opens: ${(error as Error).message}.` }
+  }
 }

@@ -1,7 +1,5 @@
-import { spawn } from 'node:child_process'
 import { constants, type Dirent, fdatasync, fsync } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
-import { hostname } from 'node:os'
+import { type FileHandle, mkdir, open, readdir, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { InvalidOptionError, toError } from '../errors.ts'
@@ -21,6 +19,7 @@ import {
   type OpenOptions,
   Serial,
 } from './disk.ts'
+import { lockFile } from './file-lock.ts'
 import { fileMode, folderMode, makeFolderPrivate, makePrivate } from './private-files.ts'
 
 /**
@@ -29,7 +28,7 @@ import { fileMode, folderMode, makeFolderPrivate, makePrivate } from './private-
  *
  * The folder and its files are private to the user of the process. With `TROUPE_GROUP_READS=yes`, its group may read them.
  *
- * A storage holds its lock from `load` until `close`. Network file systems lock across machines if they support `flock`. An NFS 4
+ * A storage holds its lock from `load` until `close`. It refuses a file system without locks. An NFS 4
  * server keeps a failed machine's locks for about 90 s. An NFS 3 server keeps them until that machine restarts.
  *
  * ```ts
@@ -475,111 +474,10 @@ async function attempt<T>(action: string, file: string | null, work: () => Promi
   }
 }
 
-// Locks
-
 /** How to get the locks of this process that give way, by the path of their file. */
 const handOvers = new Map<string, () => Promise<void>>()
 
-/**
- * Opens `path` and locks it for as long as the file stays open. The operating system keeps the lock: it ends with the process,
- * also by `kill -9`, and holds between containers and, if the file system supports it, between machines. The file itself proves
- * nothing, and stays.
- *
- * @returns the open file, or who has the lock
- */
-async function lockFile(path: string): Promise<FileHandle | string> {
-  const flags = constants.O_RDWR | constants.O_CREAT
-  let handle: FileHandle
-  try {
-    handle = await open(path, flags | EXCLUSIVE, fileMode())
-  } catch (error) {
-    const code = codeOf(error)
-    if (EXCLUSIVE !== 0 && (code === 'EAGAIN' || code === 'EBUSY')) return ownerIn(path)
-    if (EXCLUSIVE === 0 || (code !== 'EOPNOTSUPP' && code !== 'ENOTSUP')) throw error
-    warn(path, toError(error).message)
-    return open(path, flags, fileMode())
-  }
-  try {
-    if (EXCLUSIVE === 0 && !(await flock(handle.fd, path))) {
-      await handle.close()
-      return ownerIn(path)
-    }
-    // For the error that others get. A full disk does not matter here.
-    await handle.truncate(0).catch(() => {})
-    await handle.write(`process ${process.pid} on ${hostname()}`, 0).catch(() => {})
-    return handle
-  } catch (error) {
-    await handle.close()
-    throw error
-  }
-}
-
-/**
- * Opens a file only if nobody else has it open in this way. Node passes the flags on but does not name these: `O_EXLOCK` of
- * macOS and the BSDs, and `UV_FS_O_EXLOCK` of libuv on Windows. Linux has none.
- *
- * @see https://docs.libuv.org/en/v1.x/fs.html
- */
-const EXCLUSIVE = exclusiveFlags()
-
-function exclusiveFlags(): number {
-  if (process.platform === 'win32') return 0x10000000
-  return ['darwin', 'freebsd', 'openbsd', 'netbsd'].includes(process.platform) ? 0x20 | constants.O_NONBLOCK : 0
-}
-
-/**
- * Locks an open file by the command flock(1), as shell scripts do: the lock belongs to the open file, which the command shares
- * with this process, and not to the command.
- *
- * @returns false if somebody else has the lock
- * @see flock(2): "Locks created by flock() are associated with an open file description"
- */
-async function flock(fd: number, path: string): Promise<boolean> {
-  let said = ''
-  let status: number | null
-  try {
-    status = await new Promise((resolve, reject) => {
-      const command = spawn('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] })
-      command.stderr!.on('data', (bytes: Buffer) => (said += bytes.toString()))
-      command.on('error', reject)
-      command.on('close', resolve)
-    })
-  } catch (error) {
-    // There is no such command, or this process may start none.
-    if (!['ENOENT', 'EACCES', 'EPERM', 'ERR_ACCESS_DENIED'].includes(codeOf(error))) throw error
-    warn(path, `cannot run flock(1) from util-linux: ${toError(error).message}`)
-    return true
-  }
-  if (status === 0) return true
-  if (status === 1 && said === '') return false
-  if (status === null) throw new Error('flock(1) was killed')
-  warn(path, said.trim())
-  return true
-}
-
-let hasWarned = false
-
-/** Goes on without a lock: data that was in use before there were locks stays usable. Says so once: a node may have many storages. */
-function warn(path: string, why: string): void {
-  if (hasWarned) return
-  hasWarned = true
-  process.emitWarning(
-    `${path} cannot be locked (${why}); make sure that only one process uses this folder, because Troupe ` +
-      'cannot detect concurrent access',
-    { code: 'TROUPE_NO_LOCK' },
-  )
-}
-
-async function ownerIn(path: string): Promise<string> {
-  const owner = await readFile(path, 'utf8').catch(() => '')
-  return owner === '' ? 'another process' : owner
-}
-
 function nullIfMissing(error: unknown): null {
-  if (codeOf(error) === 'ENOENT') return null
+  if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
   throw error
-}
-
-function codeOf(error: unknown): string {
-  return String((error as { readonly code?: unknown }).code)
 }

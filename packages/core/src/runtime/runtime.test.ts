@@ -551,28 +551,6 @@ test('a lock is free although its file names a process that runs: a crashed one 
   await lock.release()
 })
 
-const withFlock = process.platform === 'linux' ? test.serial : test.skip
-withFlock('without the command flock a folder is used unlocked, with a warning', async (t) => {
-  const folder = await newFolder()
-  const path = process.env.PATH
-  t.teardown(() => rm(folder, { recursive: true }))
-  process.env.PATH = folder
-  // A listener of `warning` would not keep Node from printing it.
-  const { emitWarning } = process
-  const warnings = []
-  process.emitWarning = (message, options) => void warnings.push({ message, ...options })
-  try {
-    const lock = await nodeDisk(folder).lock!('log')
-    await lock.release()
-  } finally {
-    process.env.PATH = path
-    process.emitWarning = emitWarning
-  }
-  const [warning] = warnings
-  t.like(warning, { code: 'TROUPE_NO_LOCK' })
-  t.regex(warning.message, /\.log\.lock cannot be locked \(.*ENOENT/)
-})
-
 test('nodeDisk rejects an empty path', (t) => {
   t.throws(() => nodeDisk(''), { instanceOf: InvalidOptionError })
 })

@@ -12,7 +12,7 @@ interface Lock {
   endUse?: (() => Promise<void>) | undefined
 }
 
-/** The locks of one system in a data folder. Their holders share them, because on Linux each lock costs a child process. */
+/** The locks of one system in a data folder. Their holders share them, because each lock keeps a file open. */
 export class Locks {
   readonly #disk: Disk
   readonly #locks = new Map<string, Lock>()

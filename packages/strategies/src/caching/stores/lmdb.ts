@@ -2,23 +2,16 @@ import { hash } from 'node:crypto'
 import { closeSync, existsSync, openSync, readSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { InvalidOptionError } from '@troupe/core'
-import {
-  DataCodec,
-  ensurePrivateFolder,
-  FrameTooLargeError,
-  fileMode,
-  is,
-  NewerFormatError,
-  requireOptions,
-} from '@troupe/core/internal'
+import { type DiskLock, FileInUseError, InvalidOptionError } from '@troupe/core'
+import { DataCodec, FrameTooLargeError, fileMode, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import { nodeDisk } from '@troupe/core/node-disk'
 import type { Database, open as openLmdb, RootDatabase } from 'lmdb'
 import { LmdbMissingError } from '../../lmdb-missing.ts'
 import { exactKey } from './exact-key.ts'
 import type { CacheStore } from './store.ts'
 
 export interface LmdbStoreOptions {
-  /** The folder, which is created if it is missing. Only one process and thread should write to it at a time. */
+  /** The folder, which is created if it is missing. Only one store can have it open. */
   readonly path: string
   /** Maximum number of entries. Default 1,000,000. */
   readonly maxEntries?: number
@@ -65,6 +58,8 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
   readonly name = 'lmdb'
   readonly time = 'wall'
   readonly #root: RootDatabase
+  /** A second store would return values that this one has not yet replaced in the file. */
+  readonly #lock: DiskLock
   readonly #entries: Database<Uint8Array, string>
   readonly #order: Database<string, number>
   readonly #codec = new DataCodec()
@@ -92,8 +87,9 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
   #saysFormat: boolean
   readonly #outdated: OutdatedKeys
 
-  private constructor(root: RootDatabase, { path, maxEntries, maxSizeBytes }: LmdbStoreOptions) {
+  private constructor(root: RootDatabase, lock: DiskLock, { path, maxEntries, maxSizeBytes }: LmdbStoreOptions) {
     this.#root = root
+    this.#lock = lock
     const format: unknown = root.get('format')
     if (typeof format === 'number' && format > FORMAT) throw new NewerFormatError(path, format, FORMAT)
     this.#saysFormat = format !== undefined
@@ -112,7 +108,7 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
    *
    * @throws {LmdbMissingError} when the package lmdb is not installed
    * @throws {InvalidOptionError} when the folder cannot be used
-   * @throws {NewerFormatError}
+   * @throws {NewerFormatError | FileInUseError}
    */
   static async open<V = unknown>(options: LmdbStoreOptions): Promise<LmdbStore<V>> {
     const optional = { maxEntries: is.integer(1), maxSizeBytes: is.integer(4 * MIB) }
@@ -121,33 +117,39 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
       throw new LmdbMissingError({ cause })
     })
     const { path } = options
+    let lock: DiskLock | null = null
     try {
+      lock = await nodeDisk(path).lock!('cache')
       if (OutdatedKeys.areIn(path)) discard(path)
       if (isWhole(path)) {
-        const store = await LmdbStore.#start<V>(open, options)
+        const store = await LmdbStore.#start<V>(open, lock, options)
         if (store !== null) return store
       }
       discard(path)
-      const store = (await LmdbStore.#start<V>(open, options))!
+      const store = (await LmdbStore.#start<V>(open, lock, options))!
       store.#damaged++
       return store
     } catch (error) {
-      if (error instanceof NewerFormatError) throw error
+      await lock?.release()
+      if (error instanceof NewerFormatError || error instanceof FileInUseError) throw error
       const why = Error.isError(error) ? error.message : String(error)
       throw new InvalidOptionError('LmdbStore', 'path', `a writable folder (${why})`, path)
     }
   }
 
   /** @returns null if the file has invalid pages */
-  static async #start<V>(open: typeof openLmdb, options: LmdbStoreOptions): Promise<LmdbStore<V> | null> {
-    ensurePrivateFolder(options.path)
+  static async #start<V>(
+    open: typeof openLmdb,
+    lock: DiskLock,
+    options: LmdbStoreOptions,
+  ): Promise<LmdbStore<V> | null> {
     checkRoom(options.path)
     // `noSubdir`: it takes a path with a dot for that of a file, unless it is told. `eventTurnBatching`: with it, a commit that
     // fails rejects a promise that nobody can catch, and Node ends the process (kriszyp/lmdb-js, issue 368).
     const settings = { path: options.path, noSubdir: false, eventTurnBatching: false, permissionsMode: fileMode() }
     const root = open(settings)
     try {
-      return new LmdbStore<V>(root, options)
+      return new LmdbStore<V>(root, lock, options)
     } catch (error) {
       await root.close()
       if (/MDB_(CORRUPTED|PAGE_NOTFOUND|INVALID)/.test(String(error))) return null
@@ -258,7 +260,7 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
     }
     // `close` of LMDB waits for the last commit to reach the disk, for ever if that has failed. An empty one succeeds.
     await this.#root.transaction(() => {}).catch(() => {})
-    await this.#root.close()
+    await this.#root.close().finally(() => this.#lock.release())
   }
 
   /**

@@ -573,6 +573,14 @@ lmdbTest('entries survive a restart, and the oldest one is evicted when the stor
   await close()
 })
 
+lmdbTest('a folder opens in one store at a time', async (t) => {
+  const { store, path, close } = await disk()
+  await t.throwsAsync(LmdbStore.open({ path }), { code: 'FILE_IN_USE' })
+  await store.close()
+  await (await LmdbStore.open({ path })).close()
+  await close()
+})
+
 lmdbTest('a file of a newer format is rejected with NEWER_FORMAT, and keeps its entries', async (t) => {
   const { store, path, close } = await disk()
   await store.set('a', 1, NEVER)
