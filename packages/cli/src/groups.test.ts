@@ -94,8 +94,8 @@ for (const [where, zones] of [
     await troupe('undrain', kept)
 
     const refused = await troupe('remove', kept)
-    t.regex(refused.err, zones === undefined ? /needs 3 replicas.*pass --force/ : /group sum keeps its replica on/)
-    t.is(refused.status, zones === undefined ? 1 : 0)
+    t.regex(refused.err, zones === undefined ? /needs 3 replicas.*pass --force/ : /group "?sum/)
+    t.is(refused.status, 1)
   })
 
 test('remove says that a group has given up a node that the store refuses for lack of a quorum', async (t) => {

@@ -274,6 +274,7 @@ export async function remove(node: string, options: ActionOptions, terminal: Ter
       const listing = await groupsOn(client, node)
       for (const group of forced.keys()) terminal.err(groupOutcomeOf(group, listing.get(group), node))
     }
+    if (options.json && error.status === FAILED) terminal.out(JSON.stringify({ node, isRemoved: false }))
     // The node names the option of `store.remove`.
     throw new CommandError(error.message.replace('set "force"', 'pass --force'), error.status)
   }
@@ -282,7 +283,7 @@ export async function remove(node: string, options: ActionOptions, terminal: Ter
   const isRemoved = [...listing.values()].every(({ givenUp }) => givenUp?.includes(node))
   const outcome = listing.size === 0 ? 'has no replicas. Stop it if it is still running.' : 'has no other replicas.'
   terminal.out(options.json ? JSON.stringify({ node, isRemoved }) : `${plain(node)} ${outcome}`)
-  return DONE
+  return isRemoved ? DONE : FAILED
 }
 
 /** The replica groups that list a replica on a node, by name. */

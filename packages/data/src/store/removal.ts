@@ -160,11 +160,13 @@ interface NodeAction {
   inGroups(groups: GroupActions, name: string): Promise<void>
   /** Lets the groups give up a lost node even if the store has no quorum either. */
   readonly areGroupsFirst?: boolean
+  /** Whether the refusal of a group fails the call, because the caller would stop the node. Otherwise it is logged. */
+  readonly needsGroups?: boolean
 }
 
 /**
- * Extends the store's drain or removal of a node to the replica groups of this node. A group that refuses is only logged if the store
- * knows the node, because the store's part has taken effect.
+ * Extends the store's drain or removal of a node to the replica groups of this node. The store's part takes effect even if a group
+ * refuses.
  */
 export async function withGroups(system: ActorSystem, action: NodeAction): Promise<void> {
   const { groups } = system.extension(storeActions)
@@ -174,15 +176,18 @@ export async function withGroups(system: ActorSystem, action: NodeAction): Promi
   if (!(await groups.nodes()).includes(name)) return action.inStore()
   if (nameInStore === null) return action.inGroups(groups, name)
 
-  const inGroups = async (): Promise<void> => {
+  const refusalOfGroups = async (): Promise<TroupeError | null> => {
     try {
       await action.inGroups(groups, name)
+      return null
     } catch (error) {
       if (!(error instanceof TroupeError)) throw error
       system.log.warn(`the replica groups have not followed the store for ${name}: ${error.message}`)
+      return error
     }
   }
-  if (action.areGroupsFirst === true) await inGroups()
+  const first = action.areGroupsFirst === true ? await refusalOfGroups() : null
   await action.inStore()
-  if (action.areGroupsFirst !== true) await inGroups()
+  const refusal = action.areGroupsFirst === true ? first : await refusalOfGroups()
+  if (refusal !== null && action.needsGroups === true) throw refusal
 }

@@ -216,7 +216,7 @@ export class Store {
   /**
    * Removes a running or lost node from the cluster permanently. It moves the node's replicas to other nodes, and resolves when the
    * node has none. Stop the node then. Nothing changes if too few nodes would be left, or if a shard has no quorum. It also
-   * removes the node from this node's replica groups, and logs a warning if one of those refuses.
+   * removes the node from this node's replica groups, and rejects if one of those refuses.
    *
    * @param node the node's name, or its `id` in `status`
    * @returns rejects with {@link InvalidOptionError} or {@link KeyspaceUnavailableError}
@@ -229,6 +229,7 @@ export class Store {
       inStore: () => this.#remove(node, options),
       inGroups: (groups, name) => groups.remove(name, options),
       areGroupsFirst: options.force === true,
+      needsGroups: true,
     })
   }
 
