@@ -1,7 +1,7 @@
 // [slow]
 import { protocol } from '@troupe/core'
 import { readinessOf, statusParts } from '@troupe/core/internal'
-import { PrimaryBackup } from '@troupe/strategies/replication'
+import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, keyspace, store } from '../index.ts'
@@ -22,8 +22,9 @@ const coupons = (options) => (system) => {
 const bare = Object.assign(() => null, { rows: null })
 const worker = Object.assign(() => null, { rows: { holdsCopies: false } })
 /** The store cannot run the replicas of this type. */
-const custom = (system) => {
-  const rows = keyspace(system, 'coupon', { shards: 1, replicate: new PrimaryBackup() })
+const OWN_PARTITION = { name: 'own', isOrdered: true, positionOf: () => '', starts: () => [''] }
+const custom = (system, options = { replicate: new PrimaryBackup() }) => {
+  const rows = keyspace(system, 'coupon', { shards: 1, ...options })
   return async (n, options) => {
     const sum = ((await rows.get('x', options))?.value ?? 0) + n
     await rows.put('x', sum, options)
@@ -221,7 +222,10 @@ test('the program changes the number of replicas although other nodes keep the t
 
 for (const [kind, program] of [
   ['entities', coupons({ copies: 1 })],
-  ['a keyspace that the store cannot run', custom],
+  [
+    'a keyspace that the store cannot run',
+    (system) => custom(system, { partition: OWN_PARTITION, replicate: new Majority({ copies: 1 }) }),
+  ],
 ])
   test(`${kind} whose data is gone: requests fail until deleteType, which needs no stop (law 2)`, async (t) => {
     const site = await Site.start(all('abc', plain))

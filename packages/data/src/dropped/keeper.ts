@@ -3,11 +3,12 @@ import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/cor
 import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
 import { nodeFolderOf } from '../embedded/folder/node-folder.ts'
 import type { NodeRecord } from '../embedded/folder/node-record.ts'
-import { type NodeWitness, nodeWitness } from '../embedded/folder/witness.ts'
+import { type NodeWitness, nodeWitness, type StandIn } from '../embedded/folder/witness.ts'
 import { hostProtocol } from '../embedded/host/protocol.ts'
 import { byEntity } from '../entities/format/row-keys.ts'
 import { keepKeyspace } from '../keyspace/join-keyspace.ts'
 import { type LocalData, localData } from '../local/local-data.ts'
+import type { Terms } from '../rows/partition.ts'
 import { replyWith } from '../shards/replies.ts'
 import { nodesOf, plainTerms, type ShardMap } from '../shards/shard-map.ts'
 import type { DroppedType } from '../shards/views.ts'
@@ -23,7 +24,7 @@ const NO_DATA = 'no running node has its data'
  * Runs a host for each type of the cluster that the program of this node does not open, without its entities. So a type keeps its
  * replicas whichever nodes open it, and is repaired, moved, compacted and backed up. The program takes a type over by opening it.
  */
-export class Keeper extends DroppedTypes {
+export class Keeper extends DroppedTypes implements StandIn {
   readonly #data: LocalData
   readonly #catalog: Catalog
   readonly #witness: NodeWitness
@@ -45,6 +46,7 @@ export class Keeper extends DroppedTypes {
     this.#data = system.extension(localData)
     this.#catalog = system.extension(catalog)
     this.#witness = system.extension(nodeWitness)
+    this.#witness.standIn = this
     this.#catalog.onChange = () => this.#catalogChanged()
     const agent = actor(Agent, (ctx) => {
       ctx.register(Agent)
@@ -191,17 +193,25 @@ export class Keeper extends DroppedTypes {
   /** Starts the host of a type on this node, unless it runs. @returns false if it lacks a disk or the strategies */
   keep(type: StoredType, disk: Disk | null = this.#disk): boolean {
     const { system } = this
-    const { name, terms, shards } = type
+    const { name, terms, shards, startsWithOneShard = false } = type
     if (this.#data.keyspaces.has(name) || internalsOf(system).isStopping) return true
     const partition = partitionNamed(terms.partition)
     const replicate = replicationNamed(terms.replicate, terms.copies)
     if (disk === null || partition === null || replicate === null) return false
     const kind = partition === byEntity ? 'entities' : 'keyspace'
-    keepKeyspace(system, name, kind, { disk, partition, replicate, shards })
+    keepKeyspace(system, name, { kind, startsWithOneShard }, { disk, partition, replicate, shards })
     this.#kept.add(name)
     this.#updateStatus()
     system.log.info(`the program does not open "${name}"; its data is kept until "troupe delete-type ${name}"`)
     return true
+  }
+
+  get hasDisk(): boolean {
+    return this.#disk !== null
+  }
+
+  canRun({ partition, replicate, copies }: Terms): boolean {
+    return partitionNamed(partition) !== null && replicationNamed(replicate, copies) !== null
   }
 
   /** The disk for a type of which this node has no files; null if the node stores no replicas. */

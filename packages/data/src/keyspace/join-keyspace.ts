@@ -72,12 +72,12 @@ const PLAIN: KeyspaceListener = {
 export function keepKeyspace(
   system: ActorSystem,
   name: string,
-  kind: JoinedKeyspace['kind'],
+  type: Pick<KeyspaceListener, 'kind' | 'startsWithOneShard'>,
   options: KeyspaceOptions & { readonly partition: Partition },
 ): void {
   // It gets no requests.
   const { front, ...partition } = options.partition
-  joinKeyspace(system, name, { ...options, partition }, { ...PLAIN, kind, isKept: true, priority: -1 })
+  joinKeyspace(system, name, { ...options, partition }, { ...PLAIN, ...type, isKept: true, priority: -1 })
 }
 
 /** Starts the parts of a keyspace on this node. @param listener of a feature that is built on the keyspace, such as entities */
@@ -218,7 +218,8 @@ export function joinKeyspace<V>(
     return ended
   }
   const internals = internalsOf(system)
-  internals.declareStore(settings.holdsCopies)
+  // A node without a disk may find the type on the disks of others, so it waits for its first replica.
+  internals.declareStore(settings.holdsCopies && disk !== null)
   stopWithCluster(system)
   if (internals.isOutsider && disk === null) system.extension(privateData).add(name)
   if (internals.isOutsider)

@@ -2,11 +2,11 @@ import type { ActorSystem, Logger, Member } from '@troupe/core'
 import { bootstrapVotes } from '@troupe/core/hooks/internal'
 import { internalsOf, nodeOf } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
-import type { Terms } from '../../rows/partition.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
-import { type Catalog, catalog } from '../folder/catalog.ts'
-import { OTHER_PROPOSAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
+import { type Catalog, catalog, type StoredType } from '../folder/catalog.ts'
+import { nodeWitness, OTHER_PROPOSAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
 import { controlReplicas } from '../placement/rules/replicas.ts'
+import { presentHosts } from './absences.ts'
 import { creators, SEED_WAIT_MS } from './creators.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { Rollout } from './rollout.ts'
@@ -21,6 +21,9 @@ import { Rollout } from './rollout.ts'
  * 3. A map with shards replaces one without, in which nothing can have been stored.
  *
  * Steps 1 and 2 wait while a member may hold data of the keyspace, or lists it in its catalog.
+ *
+ * A promise stores no rows. So both steps also wait until a durable keyspace has hosts for its replicas, or on a majority of the nodes
+ * that can hold it. If too few programs open it, it is planned in the catalog, and the other store nodes start hosts as stand-ins.
  */
 
 /** How long to wait for members that have not joined the keyspace yet. */
@@ -31,18 +34,27 @@ const SILENT_MS = SEED_WAIT_MS
 const LATE_MS = 15_000
 const WITNESS_TIMEOUT = { timeoutMs: 2_000 } as const
 
+interface Testimony {
+  readonly objection: string | null
+  /** The id of the map that the member has promised. */
+  readonly promised: string | null
+  readonly mayStandIn: boolean
+  readonly isBystander: boolean
+}
+
 /** Decides when a keyspace gets its first map and its first shards. */
 export class Bootstrap {
   readonly rollout: Rollout
   readonly #system: ActorSystem
   readonly #keyspace: Named
+  readonly #type: StoredType
   readonly #isDurable: boolean
   readonly #log: Logger
   readonly #startedMs: number
   /** The last time at which the bootstrap was not waiting for any member. */
   #completeMs: number
-  /** The latest testimony of each member, by uid, and the id of the map that it has promised. */
-  readonly #reports = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
+  /** The latest testimony of each member, by uid. */
+  readonly #reports = new Map<string, Testimony>()
   /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
   /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
@@ -54,9 +66,10 @@ export class Bootstrap {
   /** The number of deletions of the keyspace at the last tick. */
   #deletions = 0
 
-  constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
+  constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger, type: StoredType) {
     this.#system = system
     this.#keyspace = keyspace
+    this.#type = type
     this.#isDurable = isDurable
     this.#log = log
     this.#catalog = system.extension(catalog)
@@ -70,7 +83,8 @@ export class Bootstrap {
     const { rollout } = this
     const isDone = map !== null && map.shards.length > 0
     const wasDeferred = rollout.isDeferred
-    const isHeldUp = !isDone && this.#isObjected(hosts)
+    const missingHolders = isDone ? null : this.#missingHolders(hosts)
+    const isHeldUp = !isDone && (this.#isObjected(hosts) || missingHolders !== null)
     rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#offlineCreators(map, hosts) !== null))
     if (rollout.isDeferred !== wasDeferred)
       this.#log.info(
@@ -83,7 +97,9 @@ export class Bootstrap {
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
     if (this.#isDurable) this.#noteSuspects(hosts, nowMs)
     if (lacking.length > 0) this.#askMembers(lacking, map)
-    const overdue = this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? this.#lateMembers(lacking)
+    if (missingHolders !== null) this.#callStandIns(hosts)
+    const overdue =
+      this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? missingHolders ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
   }
@@ -147,6 +163,47 @@ export class Bootstrap {
     return `If the data is lost, run "troupe delete-type ${this.#keyspace.name} --yes" to start without data`
   }
 
+  /** The members that lack the keyspace, and have a disk for its replicas. */
+  #unusedStores(hosts: readonly HostView[]): readonly Member[] {
+    if (!this.#isDurable) return []
+    const { workers } = this.#system.extension(creators).bystanders()
+    const stores = this.#lacking(hosts).filter(
+      ({ uid }) => this.#reports.get(uid)?.mayStandIn === true && !workers.has(uid),
+    )
+    // A gateway is never the only stand-in of a single node: see `withStandIns`.
+    const isPair = stores.length === 1 && hosts.filter(({ holdsCopies }) => holdsCopies).length === 1
+    return isPair && this.#reports.get(stores[0]!.uid)!.isBystander ? [] : stores
+  }
+
+  /** Whether the first replicas may be on these nodes alone. */
+  #areEnoughHolders(holders: readonly HostView[], hosts: readonly HostView[]): boolean {
+    const { copies } = this.#type.terms
+    // Without stand-ins, the other replicas may never come.
+    const wanted = this.#allowsStandIns ? copies : Math.floor(copies / 2) + 1
+    if (!this.#isDurable || holders.length >= wanted) return true
+    const hosting = hosts.filter(({ holdsCopies, isArriving }) => holdsCopies || isArriving)
+    return 2 * holders.length > hosting.length + this.#unusedStores(hosts).length
+  }
+
+  /** Names the members whose disks the keyspace waits for. @returns null if there are none */
+  #missingHolders(hosts: readonly HostView[]): string | null {
+    const names = this.#unusedStores(hosts).map(({ name }) => name)
+    const holders = hosts.filter(({ holdsCopies }) => holdsCopies)
+    if (names.length === 0 || this.#areEnoughHolders(holders, hosts)) return null
+    const wayOut = `also call ${this.#keyspace.kind}(...) on ${names.sort().join(', ')}, or lower "copies"`
+    return `${titleOf(this.#keyspace)} is not initialized, because too few nodes hold it: ${wayOut}`
+  }
+
+  get #allowsStandIns(): boolean {
+    return this.#system.extension(nodeWitness).standIn?.canRun(this.#type.terms) === true
+  }
+
+  #callStandIns(hosts: readonly HostView[]): void {
+    if (!this.#countsPromises || this.#catalog.idsOf(this.#type.name).length > 0 || !this.#isNew(hosts)) return
+    const isWanted = hosts.some(({ holdsCopies, isKept }) => holdsCopies && !isKept)
+    if (isWanted && this.#allowsStandIns) this.#catalog.plan(this.#type)
+  }
+
   #lateMembers(lacking: readonly Member[]): string | null {
     const { workers } = this.#system.extension(creators).bystanders()
     const names = lacking.filter(({ uid, state }) => state === 'up' && !workers.has(uid)).map(({ name }) => name)
@@ -208,8 +265,9 @@ export class Bootstrap {
     const answers = reports.map(async (answer) => {
       const report = await answer
       if (report === null) return
-      const { uid, objection } = report
-      this.#reports.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
+      const { uid, objection, mayStandIn = true, isBystander = false } = report
+      const promised = isPromise && objection === null ? (map?.id ?? null) : null
+      this.#reports.set(uid, { objection, promised, mayStandIn, isBystander })
     })
     // A member that does not answer is asked again.
     void Promise.allSettled(answers).then(() => {
@@ -243,12 +301,12 @@ export class Bootstrap {
    *
    * @returns null if another node must propose the map, or members are missing
    */
-  propose(hosts: readonly HostView[], terms: Terms): ShardMap | null {
+  propose(hosts: readonly HostView[]): ShardMap | null {
     const { uid, members } = this.#system
     const counted = members.filter(({ state }) => state === 'up' || state === 'leaving')
     const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
-    if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
+    if (holders[0]?.uid !== uid || !this.#isNew(hosts) || !this.#areEnoughHolders(holders, hosts)) return null
     if (holders.length === 1 && internalsOf(this.#system).census()?.awaitsDialers) return null
     const witnesses = this.#countsPromises ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
     if (!this.#areEnough([...joined, ...witnesses], counted)) return null
@@ -256,14 +314,16 @@ export class Bootstrap {
     const deletions = this.#catalog.deletions(this.#keyspace.name)
     return firstMap(
       this.#catalog.isDeleted(this.#keyspace.name, uid) ? `${uid}-${deletions}` : uid,
-      terms,
+      this.#type.terms,
       holders.slice(0, controlReplicas(holders.length)).map(({ node }) => node),
     )
   }
 
   /** Step 2: whether a map without shards may get its first shards. */
-  isAccepted({ id, shards }: ShardMap, hosts: readonly HostView[]): boolean {
+  isAccepted(map: ShardMap, hosts: readonly HostView[]): boolean {
+    const { id, shards } = map
     if (shards.length > 0 || !this.#isNew(hosts)) return false
+    if (!this.#areEnoughHolders(presentHosts(map, hosts), hosts)) return false
     const following = hosts.filter(({ version }) => version?.id === id)
     const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#reports.get(uid)?.promised === id)
     return this.#areEnough([...following, ...witnesses], this.#system.members)

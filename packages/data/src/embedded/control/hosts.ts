@@ -1,6 +1,6 @@
 import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
-import type { ShardMap } from '../../shards/shard-map.ts'
+import { nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { SetAsideStatus, SlowMove } from '../../shards/status.ts'
 import type { Shortage } from '../capacity/capacity.ts'
 import type { CpuLoad } from '../placement/spread-need.ts'
@@ -105,7 +105,7 @@ export interface HostView extends HostFacts {
   readonly isReachable: boolean
   /** Whether it may get replicas: it has `holdsCopies`, and is not about to stop. */
   readonly isAvailable: boolean
-  /** The replicas for which this stand-in is not needed: those of the shards, or also that of the map. See `withStandIns`. */
+  /** The replicas for which it is not needed: those of the shards, or also that of the map. See `withStandIns` and `withDisksOnly`. */
   readonly spared?: 'shards' | 'all'
 }
 
@@ -131,6 +131,21 @@ export function successorsOf(
     if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
   }
   return successors
+}
+
+/**
+ * Keeps the replicas of a type on disks, if any node opens it with one. A replica in memory ends with its process, and would take the
+ * quorum of the others along. A node without a disk gives up those that it has.
+ */
+export function withDisksOnly(map: ShardMap | null, hosts: readonly HostView[]): readonly HostView[] {
+  const isOnDisk = (host: HostView): boolean => host.hasDisk && !host.isKept && (host.holdsCopies || host.isArriving)
+  if (hosts.every(({ hasDisk }) => hasDisk) || !hosts.some(isOnDisk)) return hosts
+  const holders = map === null ? new Set() : nodesOf(map)
+  return hosts.map((host) => {
+    if (host.hasDisk) return host
+    if (holders.has(host.node)) return { ...host, spared: 'all' }
+    return { ...host, holdsCopies: false, isAvailable: false, isArriving: false }
+  })
 }
 
 /** The members that are neither down nor removed. */

@@ -29,9 +29,11 @@ export interface StoredType {
   readonly name: string
   readonly terms: Terms
   readonly shards: number
+  /** See `FirstShardsOptions`. Only for a type that is planned. Default false. */
+  readonly startsWithOneShard?: boolean
 }
 
-/** `planned`: a restore is about to create it. `created`: it has had shards, and may have data. */
+/** `planned`: the store nodes are about to create it. `created`: it has had shards, and may have data. */
 interface ListedType extends StoredType {
   readonly id: string
   readonly state: 'planned' | 'created'
@@ -229,7 +231,7 @@ export class Catalog {
     else if (this.#unlisted.every((other) => other.name !== name || other.id !== map.id)) this.#unlisted.push(type)
   }
 
-  /** Lists a type that no program opens and that does not exist yet, so that the store nodes create it. */
+  /** Lists a type that too few programs open and that does not exist yet, so that the store nodes create it. */
   plan(type: StoredType): void {
     const id = `planned ${this.#system.uid} ${this.deletions(type.name)}`
     this.merge([{ ...type, id, state: 'planned' }])

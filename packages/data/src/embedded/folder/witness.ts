@@ -9,6 +9,7 @@ import {
   protocol,
 } from '@troupe/core'
 import { nodeOf, Serial } from '@troupe/core/internal'
+import type { Terms } from '../../rows/partition.ts'
 import { clusterRelease } from '../../shards/cluster-release.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
@@ -39,6 +40,17 @@ export interface WitnessReport {
   readonly uid: string
   /** Evidence that the keyspace exists or was proposed with another map; null if this node has none. */
   readonly objection: string | null
+  /** Whether its node has a disk for the replicas of a type that its program does not open. 0.5.0 omits it. */
+  readonly mayStandIn?: boolean
+  /** Whether its program opens no type at all. 0.5.0 omits it. */
+  readonly isBystander?: boolean
+}
+
+/** Runs the replicas of the types that the program of a node does not open. */
+export interface StandIn {
+  readonly hasDisk: boolean
+  /** Whether any store node can run a type without its program. */
+  canRun(terms: Terms): boolean
 }
 
 export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
@@ -68,6 +80,8 @@ export class NodeWitness {
   hadData = false
   /** Whether the program of this node has opened any keyspace. */
   hasOpened = false
+  /** Null until the node has a disk or a keyspace. */
+  standIn: StandIn | null = null
   readonly #system: ActorSystem
   /** The disk of the store comes first. */
   readonly #disks = new Set<Disk>()
@@ -102,7 +116,10 @@ export class NodeWitness {
           void this.#serial
             .run(() => this.#objectionTo(request))
             .catch((error: Error) => `a folder that cannot be used (${error.message})`)
-            .then((objection) => reply.resolve({ uid: system.uid, objection }))
+            .then((objection) => {
+              const mayStandIn = this.standIn?.hasDisk === true
+              reply.resolve({ uid: system.uid, objection, mayStandIn, isBystander: !this.hasOpened })
+            })
           return reply
         },
       }

@@ -1,5 +1,6 @@
 import type { ActorSystem, Context } from '@troupe/core'
-import { groupName } from '../../shards/shard-map.ts'
+import { internalsOf } from '@troupe/core/internal'
+import { groupName, nodesOf } from '../../shards/shard-map.ts'
 import { Bootstrap } from '../control/bootstrap.ts'
 import { ControlledViews, MapEditor } from '../control/control-group.ts'
 import { Controller } from '../control/controller.ts'
@@ -7,6 +8,7 @@ import { KeyspaceUsage } from '../control/node-usage.ts'
 import { nodeWitness } from '../folder/witness.ts'
 import { Feeds } from '../replicas/feeds.ts'
 import { Replicas } from '../replicas/replicas.ts'
+import { termsOf } from '../replication/replication.ts'
 import { Identity } from './identity/identity.ts'
 import { LocalMap } from './local-map.ts'
 import { Loss } from './loss.ts'
@@ -47,6 +49,7 @@ export class HostNode {
     system.extension(nodeWitness).hasOpened ||= !options.isKept
     this.identity = new Identity(system, options)
     this.map = new LocalMap(ctx, this.identity, (map) => {
+      if (nodesOf(map).has(this.identity.node)) internalsOf(system).declareStore(true)
       this.replicas.follow(map, this.identity.node)
       this.editor.connect(groupName(options.name, map, 0))
     })
@@ -65,7 +68,12 @@ export class HostNode {
     const { section } = this.identity
     if (section !== null) section.tenant = { rewrite: (lost) => this.replicas.rewrite(system, lost) }
     this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)
-    this.bootstrap = new Bootstrap(system, options, options.disk !== null, ctx.log)
+    this.bootstrap = new Bootstrap(system, options, options.disk !== null, ctx.log, {
+      name: options.name,
+      terms: termsOf(options.partition, options.replicate),
+      shards: options.shards,
+      startsWithOneShard: options.startsWithOneShard,
+    })
     this.controller = new Controller(system, options, ctx.log)
     const isLoading = (): boolean => ['loading', 'waiting'].includes(this.identity.standing) || this.replicas.isStarting
     this.usage = new KeyspaceUsage(system, () => (isLoading() ? null : this.replicas.held), options.work)

@@ -6,7 +6,7 @@ import type { KeyspaceStatus } from '../../shards/status.ts'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
 import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
-import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
+import { type HostFacts, type HostView, versionOf, withDisksOnly } from '../control/hosts.ts'
 import { hasAbsentNodes, withStandIns } from '../control/stand-ins.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
 import { type Catalog, catalog } from '../folder/catalog.ts'
@@ -115,7 +115,8 @@ export class HostReport {
 
   /** The same, as if each node that could stand in were needed. */
   get #candidates(): readonly HostView[] {
-    return this.#parts.peers.views(this.facts, this.#system.members)
+    const { map, peers } = this.#parts
+    return withDisksOnly(map.latest, peers.views(this.facts, this.#system.members))
   }
 
   status(): KeyspaceStatus {
@@ -152,7 +153,8 @@ export class HostReport {
       isGettingShards(latest, this.#options)
         ? 1
         : 0
-    const { holdsCopies, disk } = this.#options
+    const { disk } = this.#options
+    const holdsCopies = this.#options.holdsCopies && (disk !== null || !hosts.some(({ hasDisk }) => hasDisk))
     return {
       ...status,
       ...(holdsCopies && { storage: disk === null ? 'memory' : 'disk' }),

@@ -18,7 +18,6 @@ import { type HostView, versionOf } from '../control/hosts.ts'
 import { catalog } from '../folder/catalog.ts'
 import { nodeWitness } from '../folder/witness.ts'
 import { isDemoted } from '../replication/consensus.ts'
-import { termsOf } from '../replication/replication.ts'
 import { Compaction } from './compaction/compaction.ts'
 import { compactor } from './compaction/compactor.ts'
 import type { HostNode } from './host-node.ts'
@@ -152,7 +151,7 @@ export class Upkeep {
 
   #proposeFirstMap(hosts: readonly HostView[]): void {
     const { system, options, bootstrap } = this.#node
-    const first = bootstrap.propose(hosts, termsOf(options.partition, options.replicate))
+    const first = bootstrap.propose(hosts)
     if (first === null) return
     if (internalsOf(system).missesSeeds)
       system.log.warn(

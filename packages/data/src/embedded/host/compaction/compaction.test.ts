@@ -133,7 +133,7 @@ test('compact on a member without keyspaces says that it has missed the data', a
 test('a system that stops right after it has opened its first keyspace logs no error', async (t) => {
   const lines = []
   const system = await createSystem({ name: 'a', log: (level, _, line) => level === 'error' && lines.push(line) })
-  keyspace(system, 'rows')
+  keyspace(system, 'rows', { inMemory: true })
 
   await system.stop()
 

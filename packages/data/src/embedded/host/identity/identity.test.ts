@@ -2,7 +2,7 @@
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
-import { PrimaryBackup } from '@troupe/strategies/replication'
+import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { SimulatedDisk } from '@troupe/testkit'
 import test from 'ava'
@@ -334,8 +334,9 @@ slowTest(
   'a keyspace that one updated node has bootstrapped is not bootstrapped again while that node is away',
   async (t) => {
     const cluster = await StoreCluster.start('abc', { keyspaces: {} })
-    // No other node can stand in for a keyspace with this strategy.
-    const program = { keyspaces: { rows: { replicate: new PrimaryBackup() } } }
+    // No other node can stand in for a keyspace with this partition.
+    const partition = { name: 'own', isOrdered: true, positionOf: () => '', starts: () => [''] }
+    const program = { keyspaces: { rows: { partition, replicate: new Majority({ copies: 1 }) } } }
     await cluster.restart('a', program)
     await cluster.fill('a', 30)
     await cluster.stop('a')
