@@ -3,7 +3,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseEnv } from 'node:util'
@@ -166,6 +166,7 @@ testWith(['openssl'], 'the nodes of systemd.md serve over TLS, report a kill, an
   createCertificate('systemd', join(cwd, 'etc/shop/tls'))
   const instances = await instancesOf(cwd)
   const { CONSOLE_PORT, CONSOLE_TOKEN, BACKUP_TO } = instances[0]!
+  mkdirSync(BACKUP_TO!, { recursive: true })
   const startAll = (settingsOf: (instance: Settings) => Settings) =>
     instances.map((instance) => {
       const env = { ...instance, ...settingsOf(instance) }
@@ -191,7 +192,7 @@ testWith(['openssl'], 'the nodes of systemd.md serve over TLS, report a kill, an
     return code === 0 && (JSON.parse(out) as ClusterView).nodes.length === 3
   }
   const visit = async (i: number) => (await fetch(`http://127.0.0.1:${instances[i]!.PORT}`)).text()
-  const backups = () => (existsSync(BACKUP_TO!) ? readdirSync(BACKUP_TO!) : []).filter((name) => /\.backup$/.test(name))
+  const backups = () => readdirSync(BACKUP_TO!).filter((name) => /\.backup$/.test(name))
 
   const nodes = startAll(() => ({ BACKUP_CRON: '*/2 * * * * *' }))
   await until(isComplete)

@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises'
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { store } from '@troupe/data'
@@ -12,6 +13,7 @@ import type { BackupSettings, Settings } from './settings.ts'
  */
 export async function startBackups(system: ActorSystem, settings: Settings, backups: BackupSettings): Promise<void> {
   const { cron, keep } = backups
+  if (typeof backups.to === 'string') await checkFolder(settings, backups.to)
   const to = typeof backups.to === 'string' ? nodeDisk(backups.to) : s3Bucket(backups.to)
   const started = store(system).scheduleBackups({ to, cron, keep, restore: true })
   // An invalid option has already rejected it.
@@ -27,4 +29,12 @@ export async function startBackups(system: ActorSystem, settings: Settings, back
     process.exitCode = 1
     void system.stop()
   })
+}
+
+/** A share that is not mounted lacks the folder. A new one would hide the backups, and keep the next ones on this machine. */
+async function checkFolder(settings: Settings, folder: string): Promise<void> {
+  const found = await stat(folder).catch((error: NodeJS.ErrnoException) => error)
+  if (!Error.isError(found) && found.isDirectory()) return
+  const cause = Error.isError(found) ? found.code : 'ENOTDIR'
+  throw settings.invalid('BACKUP_TO', `an existing folder (${cause}: mount its share, or create the folder)`, folder)
 }

@@ -1,7 +1,7 @@
 // [slow] [real time]
 import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { connect } from 'node:net'
@@ -17,10 +17,9 @@ import { entities as clientEntities } from '@troupe/data/client'
 import { issue } from '@troupe/test-tools/certificates'
 import { freePort } from '@troupe/test-tools/free-port'
 import { slowTest } from '@troupe/test-tools/slow-suite'
-import { manualRuntime, World } from '@troupe/testkit'
+import { manualRuntime } from '@troupe/testkit'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
-import { warnOfFormerFolders } from './former-folders.ts'
 import { httpHandler, startNode, startServer } from './index.ts'
 import { Settings, secretOf } from './settings.ts'
 import { followTlsFiles, nodeTlsOf } from './tls-files.ts'
@@ -277,14 +276,6 @@ test('a console with a token listens on CONSOLE_HOST or HOST, and one without on
   t.is(hostOf({ CONSOLE_HOST: '0.0.0.0' }), '127.0.0.1')
 })
 
-slowTest('a backup setting without BACKUP_TO is reported', async (t) => {
-  const lines = []
-  const env = { PORT: String(await freePort()), DATA_FOLDER: emptyFolder(t), BACKUP_KEEP: '7' }
-  const system = await startServer({ ...optionsWith(env), log: (level, _, line) => lines.push(`${level}: ${line}`) })
-  await system.stop()
-  t.true(lines.includes('warn: BACKUP_KEEP is set, but this node makes no backups; also set BACKUP_TO'))
-})
-
 slowTest('ALLOW_ACTIONS=true causes a warning on each kind of node, and allows no action', async (t) => {
   const starts = [startServer, ({ env, log }) => startNode({ env, log, local: true, stopOnSignals: false })]
   for (const start of starts) {
@@ -461,14 +452,13 @@ slowTest('startServer names the setting of a port that is in use', async (t) => 
   await t.throwsAsync(startServer(optionsWith({ ...env, PORT: env.NODE_PORT })), { message: /"NODE_PORT" must be/ })
 })
 
-slowTest('startServer warns once if its seeds or its membership cancel another setting', async (t) => {
+slowTest('startServer warns once if SEEDS or its membership cancel another setting', async (t) => {
   const newEngine = () => memoryEngine({ now: () => performance.now(), wall: Date.now })
   const seeds = [`ws://127.0.0.1:${await freePort()}`, `ws://127.0.0.1:${await freePort()}`]
   const SEEDS = seeds.join()
   const membership = { appVersion: '2' }
   const engine = newEngine()
   const cases = [
-    [{ seeds }, {}, /set SEEDS instead/],
     [{ engine: newEngine() }, { SEEDS }, /gossip instead of the member list/],
     [{ engine: newEngine(), membership }, {}, /\.\.\.engine\.membership/],
     [{ engine: newEngine(), membership: undefined }, {}, /\.\.\.engine\.membership/],
@@ -602,25 +592,3 @@ function emptyFolder(t) {
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   return folder
 }
-
-test('a new default folder causes a warning only beside the folder of a node that is no peer', async (t) => {
-  const data = emptyFolder(t)
-  const former = await startServer(optionsWith({ PORT: String(await freePort()), DATA_FOLDER: join(data, '7001') }))
-  await keyspace(former, 'rows', { shards: 1 }).put('tea', 450, { timeoutMs: 60_000 })
-  await former.stop()
-  mkdirSync(join(data, '2024', 'photos'), { recursive: true })
-  const warningsOf = async (port, names) => {
-    const [world, lines] = [new World({ seed: 1 }), []]
-    for (const name of names)
-      world.add(name, (node) =>
-        node.createSystem({ seeds: node.others, log: (_level, _path, line) => lines.push(line) }),
-      )
-    await world.start()
-    await warnOfFormerFolders(world.nodes.get('a').system, join(data, port), false)
-    await world.advance(6_000)
-    return lines.filter((line) => line.includes('PORT')).join()
-  }
-  t.regex(await warningsOf('7002', ['a']), /empty folder \S+7002, .* data in \S+7001; .*DATA_FOLDER=\S+7001$/)
-  t.is(await warningsOf('7002', ['a', 'b']), '')
-  t.is(await warningsOf('7001', ['a']), '')
-})

@@ -100,6 +100,10 @@ async function start({
   const seeds = settings.seeds('NODE_PORT')
   const endpoint = settings.nodeEndpoint('NODE_PORT')
   const isAlone = seeds.length === 0 && engine === undefined
+  if (isAlone && options.seeds !== undefined) {
+    const expected = 'set in place of the option "seeds", with which this node would keep a store of its own'
+    throw settings.invalid('SEEDS', expected, undefined)
+  }
   const tls = isAlone ? null : await nodeTlsOf(settings, givenTls)
   if (!isAlone) {
     if (endpoint.port === port) throw settings.invalid('NODE_PORT', 'different from PORT', port)
@@ -127,8 +131,6 @@ async function start({
     }),
     start: async (system, { link }) => {
       defaultOrigins.set(system, origins)
-      if (isAlone && options.seeds !== undefined)
-        system.log.warn('this node has the option "seeds", but opens no port for other nodes; set SEEDS instead')
       if (engine !== undefined && seeds.length > 0 && options.membership === undefined)
         system.log.warn(
           'SEEDS makes this node use gossip instead of the member list of its engine; set it on all nodes or on none',

@@ -1,7 +1,4 @@
-/**
- * Finds the settings that a node accepts, but not in the sense that their writer probably meant. These cause warnings instead of
- * errors, and keep their effect.
- */
+/** Finds the settings that a node would not take in the sense that their writer probably meant. Most of these only cause warnings. */
 
 import { TroupeError } from '@troupe/core'
 import { editDistance } from '@troupe/core/hooks/internal'
@@ -47,18 +44,25 @@ const CHECKS = {
   ZONE: none,
 } satisfies Record<string, Check>
 
+type Setting = keyof typeof CHECKS
+
 /** A name that is shorter resembles too many variables of other programs. */
 const MIN_DISTINCT_LENGTH = 9
 
 /** @returns one line for each problem. No line contains a secret */
 export function settingWarnings(env: Readonly<Record<string, string | undefined>>): string[] {
   const given = Object.keys(env).filter((name) => env[name]?.trim() && !/[^\S ]/.test(name))
-  const mistakes = Object.entries(CHECKS).flatMap(([setting, check]) => {
+  const mistakes = (Object.keys(CHECKS) as Setting[]).flatMap((setting) => {
     const value = env[setting]?.trim()
     if (!value) return misspelt(setting, given) ?? []
-    return quoted(value, setting) ?? check(value, setting) ?? []
+    return problemOf(setting, value) ?? []
   })
   return [...lostSettings(env), ...mistakes]
+}
+
+/** The problem of a value that is not empty, and the way out. Null if the value is understood. */
+export function problemOf(setting: Setting, value: string): string | null {
+  return quoted(value, setting) ?? CHECKS[setting](value, setting)
 }
 
 /** @param settings all that begin with the prefix */
@@ -79,8 +83,9 @@ export function prefixWarnings(
 
 /** A start that fails has no log, so its error names the lost settings, which are a likely cause. */
 export function withLostSettings(error: unknown, env: Readonly<Record<string, string | undefined>>): unknown {
-  const lost = lostSettings(env)
-  if (lost.length === 0 || !(error instanceof TroupeError)) return error
+  if (!(error instanceof TroupeError)) return error
+  const lost = lostSettings(env).filter((line) => !error.message.includes(line))
+  if (lost.length === 0) return error
   const message = [error.message, ...lost].join('. ')
   return Object.assign(error, { message, stack: error.stack?.replace(error.message, () => message) })
 }
@@ -99,7 +104,7 @@ function misspelt(setting: string, given: readonly string[]): string | null {
 
 /** `docker run --env-file` keeps the quotes that a shell removes. */
 function quoted(value: string, setting: string): string | null {
-  if (!/^(["']).*\1$/s.test(value)) return null
+  if (!/^(["']).*\1$|^[“„‘].*[”“’]$/s.test(value)) return null
   const example = setting === 'ALLOW_ACTIONS' ? ', as in ALLOW_ACTIONS=yes' : ''
   return `the quotes around the value of ${setting} count as part of it; write it without them${example}`
 }
@@ -129,8 +134,11 @@ function bucket(value: string, setting: string): string | null {
 }
 
 function folder(value: string, setting: string): string | null {
-  if (!/^(~|\$\{?\w+\}?)([\\/]|$)/.test(value)) return null
-  return `${shown(setting, value)} was not expanded by a shell, and names a folder below the current one; write the full path`
+  if (value.includes('://')) return null
+  if (/\s#/.test(value))
+    return `the comment in ${shown(setting, value)} counts as part of the path; give it its own line`
+  if (!/^(~|\$\w+|%\w+%)([\\/]|$)|\$\{\w+\}/.test(value)) return null
+  return `${shown(setting, value)} was not expanded by a shell, and names another folder; write the full path`
 }
 
 function origins(value: string, setting: string): string | null {

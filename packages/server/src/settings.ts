@@ -4,6 +4,7 @@ import { isRelease } from '@troupe/data/internal'
 import { originOf } from './http/origins.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import type { S3BucketOptions } from './s3/s3-bucket.ts'
+import { mistakeIn, type VitalSetting } from './setting-mistakes.ts'
 import { prefixWarnings, settingWarnings } from './setting-warnings.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -62,6 +63,14 @@ export class Settings {
     return prefixWarnings(this.#env, prefix, settings)
   }
 
+  /** Refuses a setting that is lost, misspelt or misread. @param note is added to the way out */
+  checkMeant(setting: VitalSetting, note = ''): void {
+    const mistake = mistakeIn(this.#env, setting)
+    if (mistake === null) return
+    // An address can contain a password.
+    throw this.invalid(setting, `corrected (${mistake}${note})`, this.has(setting) ? 'such a value' : undefined)
+  }
+
   has(setting: string): boolean {
     return this.read(setting) !== undefined
   }
@@ -114,7 +123,8 @@ export class Settings {
   }
 
   isRehearsal(): boolean {
-    // A misspelt value must not let a copy of the real data run its jobs.
+    // A mistake must not let a copy of the real data run its jobs.
+    this.checkMeant('REHEARSAL')
     return this.isYes('REHEARSAL')
   }
 
@@ -122,7 +132,11 @@ export class Settings {
   backups(provider?: S3CredentialProvider): BackupSettings | null {
     if (provider !== undefined && typeof provider !== 'function')
       throw this.invalid('backupCredentials', 'a function that returns credentials', typeof provider)
+    this.checkMeant('BACKUP_TO')
     const place = this.read('BACKUP_TO')
+    const unused = this.unusedBackupSetting()
+    if (unused !== undefined && !this.isEmpty('BACKUP_TO'))
+      throw this.invalid('BACKUP_TO', `set, because ${unused} is; to make no backups, set it to nothing`, undefined)
     if (place === undefined) return null
     const keep = this.read('BACKUP_KEEP') ?? '48'
     if (!/^[1-9]\d*$/.test(keep)) throw this.invalid('BACKUP_KEEP', 'the number of backups to keep, at least 1', keep)
@@ -130,7 +144,7 @@ export class Settings {
     return { to, cron: this.read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
   }
 
-  /** A setting of the backups that has no effect, as after a typing error in the name `BACKUP_TO`. */
+  /** A setting of the backups that has no effect without `BACKUP_TO`. */
   unusedBackupSetting(): string | undefined {
     if (this.read('BACKUP_TO') !== undefined) return undefined
     return ['BACKUP_CRON', 'BACKUP_KEEP'].find((setting) => this.read(setting) !== undefined)

@@ -95,6 +95,7 @@ function outputOf(program) {
 /** Runs one of the programs that {@link checkTypes} has compiled. */
 function checkProgram(home, number) {
   cpSync(join(fromTarball, 'out', `program-${number}.js`), join(home, 'program.js'))
+  rmSync(join(home, 'data'), { recursive: true, force: true })
   const output = run('a program of the manual', 'node program.js', home)
   if (output !== outputOf(programs[number])) fail('a program of the manual', `${programs[number]}printed\n${output}`)
 }

@@ -47,7 +47,7 @@ test('one warning names a setting that Node loses, and the cause, but not the va
 
 test('a warning names a .env file that is no text in UTF-8', (t) => {
   const text = 'DATA_FOLDER=données\n'
-  const files = [Buffer.from(`\uFEFF${text}`, 'utf16le'), Buffer.from('PORT=1\n', 'utf16le'), `${text}\0`]
+  const files = [Buffer.from(`\uFEFF${text}`, 'utf16le'), Buffer.from('PORT=1\n', 'utf16le'), `\0${text}`]
   for (const content of files)
     t.regex(warningsFor(t, content).warnings.join(), /^Node misreads \S+node\.env, .*save the file as UTF-8/)
 })

@@ -10,8 +10,8 @@ const MISREAD = [
 ] as const
 
 /**
- * Finds the settings that Node has lost when it read the files of `--env-file`, or the default file of `process.loadEnvFile`. They are
- * only reported, because the program may not have loaded that default file.
+ * Finds the settings that Node has lost when it read the files of `--env-file`, or the default file of `process.loadEnvFile`. Their
+ * values are not applied, because the program may not have loaded that default file.
  *
  * @param settings the variables that the caller reads
  * @param flags the arguments of Node
@@ -59,7 +59,10 @@ function lostInFile(file: string, unset: readonly string[]): string[] {
     return []
   }
   let text = new TextDecoder().decode(bytes)
-  if (text.includes('\0')) return [`Node misreads ${file}, because it has a NUL character, as UTF-16 does; ${SAVE}`]
+  if (text.includes('\0')) {
+    const isMeant = unset.some((setting) => new RegExp(`\\b${setting}\\s*=`).test(text.replaceAll('\0', '')))
+    return isMeant ? [`Node misreads ${file}, because it has a NUL character, as UTF-16 does; ${SAVE}`] : []
+  }
 
   const asNodeReads = parseEnv(bytes.toString())
   const lost = new Set(unset.filter((setting) => asNodeReads[setting] === undefined))
