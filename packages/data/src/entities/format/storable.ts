@@ -13,7 +13,7 @@ export interface Survey {
  * Visits all objects of a value. The codec refuses the remaining mistakes, such as a ref to an actor.
  *
  * @param known the `objects` of an earlier survey. While the order is the same, they need no search for repeats or getters. That
- *   halves the CPU time of `npm run bench -- entities --only=followers`
+ *   makes it several times faster: see `npm run bench -- entities --only=followers`
  * @throws {NotSerializableError}
  */
 export function survey(value: unknown, known: readonly object[] = []): Survey {
@@ -22,7 +22,9 @@ export function survey(value: unknown, known: readonly object[] = []): Survey {
 
 class Surveyor implements Survey {
   isTree = true
-  readonly objects: object[] = []
+  /** The first `#count` are those found so far. It starts as a copy of the known ones, so that it seldom grows. */
+  readonly objects: object[]
+  #count = 0
   readonly #known: readonly object[]
   /** Null while `objects` is a prefix of `#known`. */
   #seen: Set<object> | null = null
@@ -31,12 +33,13 @@ class Surveyor implements Survey {
 
   constructor(root: unknown, known: readonly object[]) {
     this.#known = known
+    this.objects = known.slice()
     this.#add(root)
     const { objects } = this
     let bytes: object[] | null = null
-    for (this.#at = 0; this.#at < objects.length; this.#at++) {
+    for (this.#at = 0; this.#at < this.#count; this.#at++) {
       const object = objects[this.#at]!
-      const kind = kindOf(object)
+      const kind = known[this.#at] === object && object.constructor === Object ? OBJECT : kindOf(object)
       if (kind === OBJECT || kind === DICTIONARY) this.#addFields(object)
       else if (kind === ARRAY) this.#addItems(object as unknown[])
       else if (kind === null) this.#refuse(object, describeInstance(object))
@@ -46,6 +49,7 @@ class Surveyor implements Survey {
       } else this.#addEntries(object, kind)
       if (kind === DICTIONARY) this.isTree = false
     }
+    objects.length = this.#count
     if (bytes !== null && bytes.length > 1) this.#checkOverlaps(bytes)
   }
 
@@ -58,21 +62,24 @@ class Surveyor implements Survey {
 
   /** Adds an object to `objects`, unless it is there already, or is a ref. @returns false for a repeat */
   #isNew(object: object): boolean {
-    const { objects } = this
-    if (this.#seen !== null || this.#known[objects.length] !== object) {
+    if (this.#seen !== null || this.#known[this.#count] !== object) {
       if (object instanceof ActorRef) return true
       // Most states are one object, which needs no set.
-      if (objects.length > 0) this.#seen ??= new Set(objects)
+      if (this.#count > 0) this.#seen ??= new Set(this.objects.slice(0, this.#count))
       if (this.#seen?.has(object) === true) return false
       this.#seen?.add(object)
+      this.objects[this.#count] = object
     }
-    objects.push(object)
+    this.#count++
     return true
   }
 
   #addFields(object: object): void {
     if (this.#known[this.#at] !== object) this.#checkProperties(object)
-    for (const key in object) this.#add((object as Record<string, unknown>)[key])
+    for (const key in object) {
+      const field = (object as Record<string, unknown>)[key]
+      if (typeof field !== 'string' && (typeof field !== 'number' || field === 0)) this.#add(field)
+    }
   }
 
   #checkProperties(object: object): void {
@@ -120,7 +127,7 @@ class Surveyor implements Survey {
   }
 
   #refuse(part: unknown, what: string): never {
-    const error = new NotSerializableError(`payload${pathTo(part, this.objects)}`, what, 'data')
+    const error = new NotSerializableError(`payload${pathTo(part, this.objects.slice(0, this.#count))}`, what, 'data')
     error.message = error.message.replace(
       /; send plain.*$/,
       ', which would not be the same after a restart; store plain data',
