@@ -45,6 +45,12 @@ test('one warning names a setting that Node loses, and the cause, but not the va
     }
 })
 
+test('a warning names a setting whose line Node skips', (t) => {
+  for (const content of ['PORT: 80\n', 'PORT 80\nA=1\n', 'A="x\nPORT=80\nB="y"\n'])
+    t.regex(warningsFor(t, content).warnings.join(), /^PORT in \S+ has no effect, because its line has no "="/)
+  t.deepEqual(warningsFor(t, '# PORT: 80\nPORTS: 1\n').warnings, [])
+})
+
 test('a warning names a .env file that is no text in UTF-8', (t) => {
   const text = 'DATA_FOLDER=données\n'
   const files = [Buffer.from(`\uFEFF${text}`, 'utf16le'), Buffer.from('PORT=1\n', 'utf16le'), `\0${text}`]

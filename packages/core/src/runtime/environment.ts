@@ -75,5 +75,9 @@ function lostInFile(file: string, unset: readonly string[]): string[] {
     text = text.replace(form, repair)
     lines.push(...foundIn(text, cause))
   }
+  const cause = 'its line has no "=", or a quote above it is not closed; write NAME=value'
+  for (const name of lost)
+    if (new RegExp(`^[ \\t]*${name}[ \\t]*[ \\t:=＝][ \\t]*\\S`, 'm').test(text))
+      lines.push(`${name} in ${file} has no effect, because ${cause}`)
   return lines
 }
