@@ -139,8 +139,8 @@ export class Director {
 
   async #add(name: string, options: AddOptions): Promise<boolean> {
     const { id, group } = this.#nameOf(name)
-    const added = await this.#queue.add({ name, line: this.#model.line }, { id, group: group ?? undefined, ...options })
-    return added.isNew
+    const added = this.#queue.add({ name, line: this.#model.line }, { id, group: group ?? undefined, ...options })
+    return added.then(({ isNew }) => isNew, asDuplicate)
   }
 
   async #request(key: string): Promise<boolean> {
@@ -152,8 +152,10 @@ export class Director {
       )
       await this.#world.boot('page')
     }
-    const { id, isNew } = await this.#client!.add({ name: key, line: this.#model.line }, { id: key, ...PATIENT })
-    this.#ids.set(key, id)
+    const { id, isNew } = await this.#client!.add({ name: key, line: this.#model.line }, { id: key, ...PATIENT }).catch(
+      (error) => ({ id: '', isNew: asDuplicate(error) }),
+    )
+    if (isNew) this.#ids.set(key, id)
     return isNew
   }
 
@@ -231,4 +233,10 @@ export class Director {
 function check(rule: string, wanted: unknown, actual: unknown): void {
   const [ofModel, ofQueue] = [wanted, actual].map((value) => JSON.stringify(value))
   if (ofModel !== ofQueue) throw new Mismatch(rule, `expected ${ofModel}, and got ${ofQueue}`)
+}
+
+/** Each job has a new payload, so a duplicate is refused. */
+function asDuplicate(error: Error): false {
+  if (error.message.includes('already used')) return false
+  throw error
 }

@@ -4,6 +4,7 @@
  *
  * A node of the previous release may take a partition over, so a form that it cannot read must ask `ClusterRelease.allows`.
  */
+import { hashOf } from '../codec.ts'
 import type { SavedError } from '../thrown.ts'
 import {
   type JobRequest,
@@ -62,6 +63,8 @@ interface Extras {
   readonly cancelled?: string
   /** It outlasts the completion of the job. */
   readonly request?: JobRequest
+  /** The hash of the payload of a job with the user's id. It outlasts the completion too. */
+  readonly hash?: number
   readonly trace?: string
 }
 
@@ -94,6 +97,7 @@ export function newJob(added: NewJob & Extras): StoredJob {
   job.retries = retries ?? null
   if (sinceMs !== undefined) job.extras = { sinceMs }
   if (request !== undefined) job.extras = { ...job.extras, request }
+  if (isNamed) job.extras = { ...job.extras, hash: hashOf(added.payload) }
   if (keptOrder !== undefined) job.extras = { ...job.extras, keptOrder }
   if (trace !== undefined) job.extras = { ...job.extras, trace }
   return job

@@ -129,10 +129,10 @@ slowTest('an id prevents duplicates until keepIdsMs after the job is completed (
   const { add, work, ran } = await start({ keepIdsMs: 5_000 })
   const id = '__proto__'
   const news = async (...jobs) => (await add(...jobs)).map(({ isNew }) => isNew)
-  t.deepEqual(await news([1, { id }], [2, { id }]), [true, false])
+  t.deepEqual(await news([1, { id }], [1, { id }]), [true, false])
   work()
   await ran(4_000)
-  t.deepEqual(await news([3, { id }]), [false])
+  t.deepEqual(await news([1, { id }]), [false])
   await ran(2_100)
   t.deepEqual([await news([4, { id }]), await ran()], [[true], [1, 4]])
 })

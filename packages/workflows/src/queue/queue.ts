@@ -269,7 +269,8 @@ export class Queue<T> {
    * Adds a job, and resolves once it is saved.
    *
    * @param payload plain data of at most 15 MiB
-   * @returns `isNew` is false for a duplicate. Rejects with {@link JobQueueFullError}, `KeyspaceLimitError` or `NotSerializableError`
+   * @returns `isNew` is false for a duplicate. Rejects with {@link JobQueueFullError}, `KeyspaceLimitError` or `NotSerializableError`,
+   * and with the code `IDEMPOTENCY_KEY_REUSED` if the job with that id has another payload
    */
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
@@ -281,7 +282,7 @@ export class Queue<T> {
     return await this.#add(this.#jobOf('add', payload, id === plain.id ? plain : { ...plain, id }))
   }
 
-  /** Checks a job of a client. @returns adds it, and rejects with `KeyReusedError` too @internal */
+  /** Checks a job of a client. @returns adds it @internal */
   prepare(payload: T, options: AddOptions, request: JobRequest | null): () => ReturnType<Queue<T>['add']> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf('add', payload, options)
@@ -304,7 +305,7 @@ export class Queue<T> {
       added = await this.#send(job)
     }
     if (typeof added === 'object') throw new JobQueueFullError(added)
-    if (added === 'reused') throw new KeyReusedError()
+    if (added === 'reused') throw new KeyReusedError(job.request?.fingerprint === undefined ? 'id' : 'Idempotency-Key')
     return { id: job.id, group: job.group, isNew: added === 'new' }
   }
 

@@ -107,3 +107,19 @@ test('unknown options of starts, signals, schedules, jobs and calls are refused'
   t.is(await stage.status(), null)
   for (const i of calls.keys()) await t.throwsAsync(stage.during(runs.run(`${i}`, i)), { message: /"delay"/ })
 })
+
+test('a job is refused if its id has another payload, in one batch and after its completion (Q2)', async (t) => {
+  const stage = await Stage.start(async () => {})
+  const mails = queue(stage.system, 'mails', { inMemory: true })
+  const add = (payload) =>
+    mails.add(payload, { id: 'welcome' }).then(
+      ({ isNew }) => isNew,
+      ({ code }) => code,
+    )
+  const payloads = [{ to: 'ada', n: 1 }, { n: 1, to: 'ada' }, { to: 'bob' }]
+  t.deepEqual(await stage.during(Promise.all(payloads.map(add))), [true, false, 'IDEMPOTENCY_KEY_REUSED'])
+  mails.work(() => {})
+  await stage.world.advance(1_000)
+
+  t.deepEqual(await stage.during(Promise.all(payloads.map(add))), [false, false, 'IDEMPOTENCY_KEY_REUSED'])
+})

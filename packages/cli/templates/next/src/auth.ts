@@ -36,8 +36,9 @@ function configure(system: ActorSystem, { mails }: Services, stores: Stores, sec
           const text = `Open ${linkTo('/sign-in/confirm', { token, team })} within ${LINK_MINUTES} minutes.`
           // The id limits the mails to an address to one in each minute.
           const id = `sign-in/${hash('sha256', email)}/${Math.floor(system.clock.wall() / 60_000)}`
-          const { isNew } = await mails.add({ to: email, subject: `Sign in to ${team}`, text }, { id })
-          if (!isNew) throw new APIError('TOO_MANY_REQUESTS')
+          await mails.add({ to: email, subject: `Sign in to ${team}`, text }, { id }).catch((error) => {
+            throw error.code === 'IDEMPOTENCY_KEY_REUSED' ? new APIError('TOO_MANY_REQUESTS') : error
+          })
         },
       }),
     ],

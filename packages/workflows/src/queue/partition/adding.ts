@@ -1,7 +1,8 @@
 // New jobs: duplicates, limits and replacements.
 import { areDifferent } from '@troupe/data/internal'
+import { hashOf } from '../../codec.ts'
 import type { StoredJob } from '../format.ts'
-import { type Added, keyOf, type Limits, type NewJob } from '../messages.ts'
+import { type Added, type JobRequest, keyOf, type Limits, type NewJob } from '../messages.ts'
 import type { Arrival } from './job-store.ts'
 import type { Parts } from './parts.ts'
 
@@ -22,27 +23,27 @@ function isVacated({ leases }: Parts, job: NewJob): boolean {
 
 async function addNew(parts: Parts, added: readonly NewJob[]): Promise<readonly Added[]> {
   const { jobs, history, spentKeys } = parts
-  /** The keys that are taken, each with the fingerprint of its request. */
-  const keys = new Map<string, string | undefined>()
+  /** The keys that are taken. */
+  const keys = new Map<string, First>()
   const rooms = new Map<string | null, number>()
   const named = added.filter(({ isNamed }) => isNamed).map(keyOf)
   const requested = added.filter(({ request }) => request !== undefined).map(keyOf)
-  const spent = new Map<string, string | undefined>()
+  const spent = new Map<string, First>()
   const groups = new Set(added.flatMap(({ group }) => group ?? []))
   await Promise.all([
-    ...named.map((key) => jobs.get(key).then((known) => known && keys.set(key, known.extras?.request?.fingerprint))),
-    ...requested.map((key) => spentKeys.get(key).then((known) => known && spent.set(key, known.fingerprint))),
+    ...named.map((key) => jobs.get(key).then((known) => known && keys.set(key, known.extras ?? {}))),
+    ...requested.map((key) => spentKeys.get(key).then((known) => known && spent.set(key, { request: known }))),
     ...[...groups].map(async (group) => rooms.set(group, await jobs.roomIn(group, parts.groupConcurrency))),
   ])
   const results = added.map((job): Added => {
-    const fingerprint = job.request?.fingerprint
     const taken = job.request !== undefined && spent.has(keyOf(job)) ? spent : keys
-    if (taken.has(keyOf(job))) return areDifferent(taken.get(keyOf(job)), fingerprint) ? 'reused' : 'duplicate'
+    const first = taken.get(keyOf(job))
+    if (first !== undefined) return isReused(first, job) ? 'reused' : 'duplicate'
     const limits = exceededLimits(parts, 1, job.payload.length)
     if (limits !== null) return limits
     const room = rooms.get(job.group) ?? Number.POSITIVE_INFINITY
     jobs.add(job, room <= 0)
-    keys.set(keyOf(job), fingerprint)
+    if (job.isNamed) keys.set(keyOf(job), { request: job.request, hash: hashOf(job.payload) })
     rooms.set(job.group, room - 1)
     return 'new'
   })
@@ -50,6 +51,18 @@ async function addNew(parts: Parts, added: readonly NewJob[]): Promise<readonly 
   // The end of an earlier job with the same id must not pass for that of the new one.
   await Promise.all(added.map((job, i) => job.isNamed && results[i] === 'new' && history.delete(keyOf(job))))
   return results
+}
+
+/** What is known of the first job with an id. 0.5.0 has stored no hash. */
+interface First {
+  readonly request?: JobRequest | undefined
+  readonly hash?: number | undefined
+}
+
+/** HTTP requests are compared as they were sent, because a schema may give the same request another payload. */
+function isReused({ request, hash }: First, job: NewJob): boolean {
+  if (job.request?.fingerprint !== undefined) return areDifferent(request?.fingerprint, job.request.fingerprint)
+  return areDifferent(hash, hashOf(job.payload))
 }
 
 /** Puts a job in the place of the one with its id. An active job first ends its attempt. */

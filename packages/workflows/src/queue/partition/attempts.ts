@@ -169,8 +169,9 @@ function settle(parts: Parts, job: StoredJob, outcome: Outcome | undefined, wasA
 function complete(parts: Parts, job: StoredJob): void {
   const { state, jobs } = parts
   state.completed++
-  const request = job.extras?.request
+  const { request, hash } = job.extras ?? {}
   job.extras = request === undefined ? null : { request }
+  if (hash !== undefined) job.extras = { ...job.extras, hash }
   const expiryMs = parts.idExpiryOf(job)
   if (expiryMs === null) jobs.delete(job)
   else jobs.move(job, 'completed', expiryMs)

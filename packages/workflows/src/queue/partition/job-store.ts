@@ -1,5 +1,6 @@
 import { assert } from '@troupe/core/internal'
 import type { EntityRows } from '@troupe/data'
+import { hashOf } from '../../codec.ts'
 import { dropExtra, type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'
 import { BATCH_BYTES, keyOf, MAX_PRIORITY, type NewJob, NO_JOB, prefixOf, type QueueContext } from '../messages.ts'
 
@@ -101,6 +102,7 @@ export class JobStore {
     this.#dropPayload(job)
     this.#putPayload(job, payload)
     job.retries = retries ?? null
+    job.extras = { ...job.extras, hash: hashOf(payload) }
     if (trace === undefined) dropExtra(job, 'trace')
     else job.extras = { ...job.extras, trace }
     this.save(job)

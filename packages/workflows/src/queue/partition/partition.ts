@@ -1,6 +1,7 @@
 import type { ActorSystem, Handlers } from '@troupe/core'
 import { finishing, query } from '@troupe/data'
 import type { SuspectView } from '@troupe/data/internal'
+import { KeyReusedError } from '@troupe/data/internal'
 import { JobQueueFullError } from '../errors.ts'
 import { nextOf, nextTuple, type StoredJob } from '../format.ts'
 import {
@@ -56,6 +57,7 @@ export class Partition {
       add: (added) => this.#change(() => this.#add(added)),
       addScheduled: async (job) => {
         const [added] = await this.#change(() => this.#add([job]))
+        if (added === 'reused') return ctx.replyError(new KeyReusedError('id'))
         return typeof added === 'object' && 'name' in added ? ctx.replyError(new JobQueueFullError(added)) : undefined
       },
       declare: finishing(([own, mayCreate, omitted = []]) => this.#declare(own, mayCreate, omitted)),
