@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type ActorSystem, createSystem, memorySeeds } from '@troupe/core'
+import { store } from '@troupe/data'
 import { bundlePrograms } from '@troupe/test-tools/bundle-programs'
 import { noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'
 import { slowTest } from '@troupe/test-tools/slow-suite'
@@ -21,6 +22,7 @@ test('an order that is sent twice takes one tea, also while a server leaves', as
     const system = await createSystem({ name, transport: network.transport(), seeds, membership, log: false })
     t.teardown(() => system.stop())
     seeds.add(system.address)
+    store(system, { inMemory: true })
     return { system, shop: openShop(system) }
   }
   const [a, b, c, d] = await Promise.all(['a', 'b', 'c', 'd'].map(start))
