@@ -9,14 +9,15 @@ import { areEqual } from '../format/values.ts'
 import { areSameTerms, termsOf } from '../row/indexes.ts'
 import { encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
+import { Shadow } from './shadow.ts'
 import { misfitOf } from './state-shape.ts'
 
 type Fields = Record<string, unknown>
 type Migrate = (saved: unknown, version: number) => unknown
 
 const NONE: readonly never[] = []
-/** The objects of a state with at least this many are remembered for the next survey. */
-const MANY_OBJECTS = 256
+/** The objects of a state from this size on are remembered, for the next survey and for its shadow. */
+const LARGE_BYTES = 2_048
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
 /** The state object that the handlers of one incarnation mutate in place. */
@@ -29,6 +30,8 @@ export class EntityState {
   #applied: Uint8Array
   /** The objects of a large state at its last encoding. */
   #objects: readonly object[] = NONE
+  /** Null unless a read has found a large state to be the same as `#applied`. */
+  #shadow: Shadow | null = null
 
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
   constructor(activation: Activation, initial: object, options: StateOptions<object>) {
@@ -86,6 +89,7 @@ export class EntityState {
     const defaults = defaultsOf(activation, initial, this.#fields)
     Object.assign(this.value, { ...defaults, ...this.value })
     this.#fields = activation.type.fieldsOf([...this.#fields, ...Object.keys(defaults)])
+    this.#shadow = null
     if (!wasChanged) this.#applied = this.#encode(activation).slice()
     if (!isInSetUp) return
     const line =
@@ -97,17 +101,27 @@ export class EntityState {
   /** A state that cannot be encoded counts as changed, so that its turn fails. */
   isChanged(activation: Activation): boolean {
     try {
-      return !areEqual(this.#encode(activation), this.#applied)
+      return this.#changedBytes(activation) !== null
     } catch {
       return true
     }
   }
 
+  /** @returns null if the state is that of the last turn; otherwise a view into a larger buffer */
+  #changedBytes(activation: Activation): Uint8Array | null {
+    if (this.#shadow?.isCurrent === true) return null
+    this.#shadow = null
+    const bytes = this.#encode(activation)
+    if (!areEqual(bytes, this.#applied)) return bytes
+    if (this.#objects !== NONE) this.#shadow = new Shadow(this.#objects)
+    return null
+  }
+
   /** @throws {NotSerializableError} and what `termsOf` throws */
   addTo(turn: Turn, activation: Activation): void {
-    const bytes = this.#encode(activation)
-    turn.isStateChanged = !areEqual(bytes, this.#applied)
-    turn.state = turn.isStateChanged ? bytes.slice() : this.#applied
+    const bytes = this.#changedBytes(activation)
+    turn.isStateChanged = bytes !== null
+    turn.state = bytes?.slice() ?? this.#applied
     turn.stateVersion = this.#version
     if (!turn.hasEffects) return
     turn.deleted = this.#deleted()
@@ -165,8 +179,9 @@ export class EntityState {
     return encoded(row, 'the state', () => {
       if (type.wrapsValues) return encodeValue(type, this.value)
       const surveyed = survey(this.value, this.#objects)
-      this.#objects = surveyed.objects.length < MANY_OBJECTS ? NONE : surveyed.objects
-      return encodeValue(type, this.value, surveyed)
+      const bytes = encodeValue(type, this.value, surveyed)
+      this.#objects = bytes.length < LARGE_BYTES ? NONE : surveyed.objects
+      return bytes
     })
   }
 }
