@@ -585,6 +585,10 @@ test('startNode names an invalid setting or option', async (t) => {
   await t.throwsAsync(startNode({ env: { SEEDS: 'a' } }), { message: /"SEEDS" must be the host and PORT/ })
   await t.throwsAsync(startNode({ env: { HOST: '0.0.0.0' } }), { message: /"ADVERTISE" must be/ })
   await t.throwsAsync(startNode({ env: {}, local: true, engine: {} }), { message: /"local" must be false/ })
+  for (const env of [{ REHEARSAL: 'yes' }, { BACKUP_TO: 'backups' }])
+    await t.throwsAsync(startNode({ env, local: true }), {
+      message: /"local" must be false, because \w+ needs the store/,
+    })
 })
 
 function emptyFolder(t) {

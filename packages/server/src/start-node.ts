@@ -105,6 +105,9 @@ function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): rea
 }
 
 function planLocalNode(settings: Settings, options: Partial<CreateSystemOptions>): Plan {
+  // The program may call `store` itself, and would then run a rehearsal for real, or make no backups.
+  const unused = settings.isRehearsal() ? 'REHEARSAL' : settings.has('BACKUP_TO') ? 'BACKUP_TO' : null
+  if (unused !== null) throw settings.invalid('local', `false, because ${unused} needs the store of the node`, true)
   const console = settings.console()
   return {
     system: { name: settings.name(`${hostname()}-${process.pid}`), ...settings.development(), ...options },

@@ -125,7 +125,7 @@ test('blocks leave the reserve of the store, their refusal is a fault, and delet
 
   await world.advance(1_000)
   t.regex(await faults(), /uploads of files are refused.*a is out of disk space for blocks/)
-  await world.during(on.a.delete('videos/'))
+  await world.during(on.a.delete('videos/', { recursive: true }))
   await world.advance(4 * MINUTE)
   t.notRegex(await faults(), /refused|out of disk space/)
   await world.during(on.a.write('video', Buffer.alloc(MIB)))
