@@ -66,7 +66,7 @@ function exclusiveFlags(): number {
  * Calls flock(2) of the C library. Its lock belongs to the open file, whereas those of fcntl(2) belong to the process: they would not
  * separate two threads, and any `close` of the file would end them.
  *
- * @returns null without `node:ffi`, as in Bun and Deno, or without the permission to use it
+ * @returns null without `node:ffi`, as in Bun, Deno and early versions of Node 26, or without the permission to use it
  */
 function flockOfLibrary(): Flock | null {
   try {
