@@ -117,6 +117,8 @@ export interface RunState
   rewinding?: { readonly from: string; readonly numbers: readonly number[] }
   /** Whether an operator has retried a child whose failure the function had caught. */
   hasRetriedChildren?: true
+  /** Whether the run has outlasted its function. Its replays then catch the errors of branches that nothing awaits, at some cost. */
+  hasLeftovers?: true
   /** The node that has last started an added sleep or wait, and the start of its code. */
   addedBy?: { readonly uid: string; readonly sinceMs: number }
   /** The trace context of the start, which the steps and children continue. */

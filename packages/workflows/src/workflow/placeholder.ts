@@ -49,7 +49,8 @@ export class QuietScope {
   #isInside = false
   #removeHooks: (() => void) | undefined
 
-  constructor() {
+  /** The hooks slow every promise of the process down, so they stay only until `close`. */
+  open(): void {
     const { process } = globalThis as { readonly process?: NodeProcess }
     try {
       this.#removeHooks = process?.getBuiltinModule?.('node:v8').promiseHooks.createHook({

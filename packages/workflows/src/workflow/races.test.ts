@@ -225,3 +225,32 @@ test('an invalid call after the end of the function blocks its run (W12)', async
 
   t.regex((await stage.error(t)).message, /two calls have the name "a"/)
 })
+
+test('a branch that throws after the end of the function blocks its run, until a fix (W12)', async (t) => {
+  let isFixed = false
+  const stage = await begun(async (ctx) => {
+    void ctx.step('pack', () => null).then((parcel) => ctx.step(isFixed ? 'ship' : `ship ${parcel.label}`, () => {}))
+  })
+  t.regex((await stage.error(t)).message, /without handling an error: .*reading 'label'/)
+  await stage.deploy()
+  t.like(await stage.status(), { status: 'blocked' })
+  isFixed = true
+  await stage.deploy()
+  await stage.world.advance(120 * WHILE)
+
+  t.like(await stage.status(), { status: 'completed', steps: 2 })
+})
+
+test('a run tells the loser of a race from many unawaited steps of the same helper (W12)', async (t) => {
+  const done = new Set()
+  const stage = await Stage.start(async (ctx) => {
+    const send = (name, ms) => ctx.step(name, () => stage.world.sleep(ms).then(() => void done.add(name)))
+    for (let i = 0; i < 40; i++) void send(`mail ${i}`, WHILE)
+    await Promise.race([send('slow', DAY), ctx.sleep('limit', 100)])
+  })
+  await stage.begin()
+  await stage.result()
+
+  t.is(done.size, 40)
+  t.true((await stage.timeline()).includes('step slow cancelled'))
+})

@@ -65,6 +65,8 @@ export interface Program {
   readonly system: ActorSystem
   readonly key: string
   readonly version: number
+  /** See `RunState`. */
+  readonly hasLeftovers: boolean
   readonly code: (context: WorkflowContext<never>, input: never) => unknown
 }
 
@@ -144,8 +146,9 @@ export class Replay {
   #isStarted = false
   /** Whether the workflow function is running. At any other time, a call comes from a step or a timer. */
   #isRunning = false
-  /** Null unless this replay is a rehearsal. */
-  #quiet: QuietScope | null = null
+  #isRehearsal = false
+  /** Null unless this replay is a rehearsal, or the code may run after the function's end. */
+  #quiet: QuietScope | null
   /** The calls of the last rehearsal that reached all entries. */
   #rehearsed: ReadonlyMap<string, Call> | null = null
   /** The former names by which the code has called entries, by their saved names. */
@@ -158,6 +161,7 @@ export class Replay {
     this.#isPassed = options.passed >= 0
     this.#nowMs = history.entries.get(1)!.endedMs!
     this.#program = program
+    this.#quiet = program.hasLeftovers ? new QuietScope() : null
     this.#history = history
     this.#missing = new Set(history.calls.values())
   }
@@ -177,10 +181,15 @@ export class Replay {
     const { opened, closed } = nextWindow(this.#program.system)
     await opened
     this.#isRunning = true
-    if (this.#quiet === null) wake()
-    else this.#quiet.run(wake)
-    if (this.#quiet === null && this.#missing.size + this.#ready.length > 0) await this.#deliverSaved()
-    await closed
+    this.#quiet?.open()
+    try {
+      if (this.#quiet === null) wake()
+      else this.#quiet.run(wake)
+      if (!this.#isRehearsal && this.#missing.size + this.#ready.length > 0) await this.#deliverSaved()
+      await closed
+    } finally {
+      this.#quiet?.close()
+    }
     this.#isRunning = false
     if (this.outcome !== null) this.endedAfter ??= this.#seen
   }
@@ -221,7 +230,7 @@ export class Replay {
     }
   }
 
-  /** The errors that the code of a rehearsal has not handled. */
+  /** The errors that the code has not handled. Without a `QuietScope`, the first one ends the process. */
   get unhandled(): readonly unknown[] {
     return this.#quiet?.unhandled ?? []
   }
@@ -360,7 +369,7 @@ export class Replay {
       return undefined
     let entry: Entry | undefined
     for (const placeholder of placeholders()) {
-      const rehearsal = new Replay(this.#program, this.#history, { passed: Number.POSITIVE_INFINITY })
+      const rehearsal = this.#rehearsal()
       entry = await rehearsal.#rehearse(placeholder)
       this.#rehearsed = entry === undefined ? rehearsal.calls : null
       if (entry === undefined) break
@@ -370,20 +379,21 @@ export class Replay {
 
   /** Replays the code with invented results. @param atEnd may settle intercepted calls, after all saved results */
   async rehearseWith(intercept: (call: Call) => boolean, atEnd: () => void): Promise<Replay> {
-    const rehearsal = new Replay(this.#program, this.#history, { passed: Number.POSITIVE_INFINITY, intercept })
+    const rehearsal = this.#rehearsal({ intercept })
+    await rehearsal.advance()
+    await rehearsal.#resume(atEnd)
+    return rehearsal
+  }
+
+  #rehearsal(options?: Pick<ReplayOptions, 'intercept'>): Replay {
+    const rehearsal = new Replay(this.#program, this.#history, { passed: Number.POSITIVE_INFINITY, ...options })
+    rehearsal.#isRehearsal = true
     rehearsal.#quiet = new QuietScope()
-    try {
-      await rehearsal.advance()
-      await rehearsal.#resume(atEnd)
-    } finally {
-      rehearsal.#quiet.close()
-    }
     return rehearsal
   }
 
   /** @returns the first entry that the code has not called */
   async #rehearse(placeholder: unknown): Promise<Entry | undefined> {
-    this.#quiet = new QuietScope()
     await this.advance()
     for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0;) {
       const { size } = this.#missing
@@ -394,12 +404,7 @@ export class Replay {
       await this.advance()
       stalls = this.#missing.size < size ? 0 : stalls + 1
     }
-    this.#quiet.close()
     return [...this.#missing].find((entry) => entry.isLate || !this.#history.isOptional(entry))
-  }
-
-  get #isRehearsal(): boolean {
-    return this.#quiet !== null
   }
 
   #context(): WorkflowContext<never> {

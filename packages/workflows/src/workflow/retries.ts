@@ -93,7 +93,8 @@ export class Retries {
   /** @returns the error if this node's code does not reach the saved calls */
   async #takeOwnVersion(): Promise<RunError | null> {
     const { system, settings } = this.#run.host
-    const program = { system, code: settings.code, key: this.#ctx.key, version: settings.version }
+    const { hasLeftovers = false } = this.#state
+    const program = { system, code: settings.code, key: this.#ctx.key, version: settings.version, hasLeftovers }
     const replay = new Replay(program, await this.#calls.load(), { passed: Number.POSITIVE_INFINITY })
     await replay.advance()
     const missing = replay.missing(this.#state.error === null ? null : ({ isAdded, isLate }) => !isAdded && !isLate)

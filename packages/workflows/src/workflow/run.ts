@@ -150,8 +150,8 @@ export class Run {
   /** Null if the run needs a newer version of the code. */
   get program(): Program | null {
     const { system, settings } = this.host
-    const { version } = this.state
-    return version > settings.version ? null : { system, code: settings.code, key: this.ctx.key, version }
+    const { version, hasLeftovers = false } = this.state
+    return version > settings.version ? null : { system, code: settings.code, key: this.ctx.key, version, hasLeftovers }
   }
 
   /** Null unless the run is undoing all its steps, or those that a retry repeats. */
@@ -366,6 +366,11 @@ export class Run {
       if (outcome !== null && !(await this.#awaitsLeftovers(replay)))
         return 'next' in outcome ? this.#continueAsNew(outcome.next, replay) : this.#complete(outcome.result)
       state.passed = history.lastOrder
+      if (outcome !== null && state.hasLeftovers !== true) {
+        state.hasLeftovers = true
+        calls.replay = null
+        return this.#advance()
+      }
     } while (this.#ensureSlot(replay) && calls.start(replay, await this.#losersOf(replay)))
     return this.#obstacle(replay) ?? (this.#unawaited?.replay === replay ? this.#unawaited.error : null)
   }

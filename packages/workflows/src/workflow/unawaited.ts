@@ -8,6 +8,8 @@ import { endsWithout, leadsToWork, unhandledErrors, wasAwaited } from './supposi
 /** Beyond this number, the calls from one place in the source are examined together. */
 const MAX_EXAMINED = 32
 
+type Test = (some: readonly Call[]) => Promise<boolean>
+
 /**
  * The calls that are unfinished when the function ends. The losers of races are cancelled. The run ends after the other steps and
  * children, and after the sleeps and waits that lead to one.
@@ -30,6 +32,8 @@ export class Unawaited {
     if (!this.#hasBegun && this.#unfinished.length > 0) await this.#cancelLosers()
     if (this.#failure === null && this.#mayIgnoreFailure) await this.#checkFailures()
     this.#hasBegun = true
+    const { unhandled } = this.replay
+    if (unhandled.length > 0) this.#failure ??= unhandledError(unhandled[0])
     // A branch may have made an invalid call when it got its error.
     if ('error' in this.replay.outcome!) this.#failure ??= functionError(this.replay.outcome.error, 'bug')
     const unfinished = this.#unfinished
@@ -73,7 +77,9 @@ export class Unawaited {
     const { replay } = this
     const { work = [], timers = [] } = Object.groupBy(this.#unfinished, (call) => (isTimer(call) ? 'timers' : 'work'))
     const candidates = [...work, ...(await this.#leadingToWork(timers))]
-    const losers = new Set(await select(candidates, (some) => wasAwaited(replay, some)))
+    const haveLost: Test = (some) => wasAwaited(replay, some)
+    const suspects = await select(candidates, haveLost)
+    const losers = new Set(candidates.length > MAX_EXAMINED ? await narrow(suspects, haveLost) : suspects)
     const branches = Map.groupBy(new Set(candidates).difference(losers), ({ after }) => after)
     for (const calls of branches.values().take(MAX_EXAMINED))
       if (await this.#hasBranchLost(calls[0]!)) for (const call of calls) losers.add(call)
@@ -109,15 +115,31 @@ export class Unawaited {
 }
 
 /** The calls that pass a test. If they pass only together, as in `Promise.allSettled`, all of them do. */
-async function select(
-  calls: readonly Call[],
-  test: (some: readonly Call[]) => Promise<boolean>,
-): Promise<readonly Call[]> {
+async function select(calls: readonly Call[], test: Test): Promise<readonly Call[]> {
   if (calls.length === 0 || !(await test(calls))) return []
   const sourceOf = (call: Call): unknown => (calls.length > MAX_EXAMINED ? `${call.kind} ${call.work ?? ''}` : call)
   const groups = Map.groupBy(calls, sourceOf)
   if (groups.size === 1) return calls
-  const passed: (readonly Call[])[] = []
-  for (const group of groups.values()) if (await test(group)) passed.push(group)
+  const passed = await passing(groups.values(), test)
   return passed.length === 0 ? calls : passed.flat()
+}
+
+/** Bisects calls that have passed as groups. All children, and all steps of one helper, share a group although only one may pass. */
+async function narrow(calls: readonly Call[], test: Test): Promise<readonly Call[]> {
+  const queue = [calls]
+  const kept: (readonly Call[])[] = []
+  for (let splits = 0; splits < MAX_EXAMINED && queue.length > 0; splits++) {
+    const group = queue.shift()!
+    const middle = group.length >>> 1
+    const halves = middle === 0 ? [] : await passing([group.slice(0, middle), group.slice(middle)], test)
+    if (halves.length === 0) kept.push(group)
+    else queue.push(...halves)
+  }
+  return [...kept, ...queue].flat()
+}
+
+async function passing(groups: Iterable<readonly Call[]>, test: Test): Promise<readonly (readonly Call[])[]> {
+  const passed: (readonly Call[])[] = []
+  for (const group of groups) if (await test(group)) passed.push(group)
+  return passed
 }
