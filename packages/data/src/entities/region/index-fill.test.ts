@@ -66,6 +66,19 @@ test('a fill applies the defaults and the migration of the new program', async (
   t.is(await countOf({ isLarge: true }), 2)
 })
 
+test('an unchanged index follows a migration, and only the entities whose value has changed start', async (t) => {
+  const { starts, deploy, countOf } = await shop(4)
+  await deploy(BY_TOTAL)
+  t.is(await countOf({ total: { gte: 100 } }), 0)
+  const migrate = ({ total }) => {
+    if (total === 1) throw new Error('this entity alone fails')
+    return { total: total > 2 ? total * 100 : total }
+  }
+  await deploy(BY_TOTAL, (ctx) => ctx.state({ total: 0 }, { version: 2, migrate }))
+  t.is(await countOf({ total: { gte: 100 } }), 2)
+  t.deepEqual(starts.toSorted(), ['2', '3'])
+})
+
 test('a restart starts no entity for an index that omits it, and reads no entity after a fill', async (t) => {
   const { cluster, starts, deploy, countOf } = await shop(4)
   let calls = 0

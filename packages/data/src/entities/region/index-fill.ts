@@ -5,6 +5,7 @@
  * A pass that was costly leaves a marker, so that later claims skip it. The marker is a row of the alarm index, due at each claim,
  * for a key that no entity has. That key depends on the index functions and on the shard's positions. Any other program, also on an
  * older version of Troupe, deletes the row as a stale alarm when it claims the shard: it may remove entities from the indexes.
+ * The marker's value is the version of the state, because a migration may change indexed values.
  */
 import { hash32 } from '@troupe/core'
 import type { Change, StoredRow } from '../../rows/operations.ts'
@@ -15,6 +16,7 @@ import { withHash } from '../format/placed-keys.ts'
 import { after, alarmRow, keyOf, stateRow } from '../format/row-keys.ts'
 import { SORTED } from '../format/sorted-terms.ts'
 import { decodeValue } from '../format/stored-values.ts'
+import { areEqual } from '../format/values.ts'
 import { AT_CLAIM, EntityRow } from '../row/entity-row.ts'
 import { areSameTerms, type Indexes, indexNameOf, isSorted, sourcesOf, termsOf } from '../row/indexes.ts'
 import type { Runner } from '../runner/runner.ts'
@@ -75,12 +77,32 @@ export class IndexFill {
   async #fill(): Promise<void> {
     const { type, number } = this.#shard
     if (this.#shard.spans.length === 0) return
-    if ((await this.#load(alarmRow(AT_CLAIM, this.marker))) !== null) return
+    const marker = await this.#load(alarmRow(AT_CLAIM, this.marker))
+    if (marker !== null && areEqual(marker.value, await this.#markerValue())) return
     const isOver = (): boolean => this.#shard.isOver
-    await type.retry(`fill the indexes of shard ${number}`, () => this.#pass(), { delayMs: PAUSE_MS, isOver })
+    await type.retry(`fill the indexes of shard ${number}`, () => this.#pass(marker !== null), {
+      delayMs: PAUSE_MS,
+      isOver,
+    })
   }
 
-  async #pass(): Promise<void> {
+  /** Empty for the first version of the state. */
+  async #markerValue(): Promise<Uint8Array> {
+    if (this.#declared === undefined)
+      for await (const [row] of this.#shard.listings.rows(stateRow(''), after(stateRow('')), 1)) {
+        this.#declaredBy(keyOf(row))
+        break
+      }
+    const version = this.#declared?.stateVersion ?? 0
+    return new TextEncoder().encode(version > 1 ? String(version) : '')
+  }
+
+  #declaredBy(key: string): Declared | null {
+    if (this.#declared === undefined) this.#declared = declaredBy(this.#shard.type, key)
+    return this.#declared
+  }
+
+  async #pass(hasOutdatedMarker: boolean): Promise<void> {
     const { type, number } = this.#shard
     if (Object.values(this.#indexes).some(isSorted))
       for await (const rows of this.#batches(SORTED)) await this.#deleteOrphans(rows)
@@ -103,8 +125,8 @@ export class IndexFill {
       return type.warn(`${what}, so queries by an index that may lack them fail; ${wayOut}`, 'fill')
     }
     if (activated > 0) type.system.log.info(`the indexes of "${type.name}" are filled in shard ${number}`)
-    if (activated > 0 || read > BATCH)
-      await this.#write({ key: alarmRow(AT_CLAIM, this.marker), value: new Uint8Array() })
+    if (activated > 0 || read > BATCH || hasOutdatedMarker)
+      await this.#write({ key: alarmRow(AT_CLAIM, this.marker), value: await this.#markerValue() })
   }
 
   /** Activates an entity whose row a restore has replaced, if that row has the terms of another program. */
@@ -116,18 +138,22 @@ export class IndexFill {
   #mayBeStale(row: EntityRow, indexes: Indexes = this.#indexes): boolean {
     if (row.state === null) return false
     const saved = row.terms.filter((term) => Object.hasOwn(indexes, indexNameOf(term)))
+    const declared = this.#declaredBy(row.key)
+    const isOld = declared !== null && declared.stateVersion > row.stateVersion
     let state: object
     try {
       state = decodeValue(this.#shard.type.codec, row.state) as object
       if (!areSameTerms(termsOf(indexes, state, row.key, row.path), saved)) return true
+      // An entity whose migration fails keeps its state, and so its terms.
+      const migrated = isOld ? declared.migrated(state, row.stateVersion) : null
+      if (migrated !== null && !areSameTerms(termsOf(indexes, migrated, row.key, row.path), saved)) return true
     } catch {
       return true
     }
     if (saved.length === Object.keys(indexes).length) return false
     // An index omits the saved state, but may include it after a migration or with a new default.
-    if (this.#declared === undefined) this.#declared = declaredBy(this.#shard.type, row.key)
-    if (this.#declared === null || this.#declared.stateVersion > row.stateVersion) return true
-    return this.#declared.fields.some((name) => !Object.hasOwn(state, name) && !row.deleted.includes(name))
+    if (declared === null || isOld) return true
+    return declared.fields.some((name) => !Object.hasOwn(state, name) && !row.deleted.includes(name))
   }
 
   /** @returns whether the entity is indexed now */

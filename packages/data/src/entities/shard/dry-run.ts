@@ -11,6 +11,8 @@ export interface Declared {
   readonly stateVersion: number
   /** The fields of the initial state. */
   readonly fields: readonly string[]
+  /** Computes the state that an entity would have after its migration. @returns null if that fails */
+  readonly migrated: (saved: object, version: number) => object | null
 }
 
 /** Runs the setup without effects. @returns null if it fails */
@@ -18,13 +20,30 @@ export function declaredBy({ definition, system }: HostedType, key: string): Dec
   const dryRun = new DryRun(key, system.clock)
   try {
     const handlers = definition.setup(dryRun.context)
-    return isHandlers(handlers) ? { handlers, stateVersion: dryRun.stateVersion, fields: dryRun.fields } : null
+    const { stateVersion, fields, migrated } = dryRun
+    return isHandlers(handlers) ? { handlers, stateVersion, fields, migrated } : null
   } catch {
     return null
   } finally {
     const report = (error: unknown): void => system.log.error(`a cleanup of entity "${key}" failed`, error)
     for (const cleanUp of dryRun.cleanUps.reverse()) (async () => cleanUp())().catch(report)
   }
+}
+
+function tryMigration(
+  initial: object,
+  options: StateOptions<object> | undefined,
+  saved: object,
+  version: number,
+): object | null {
+  try {
+    const result: unknown = options?.migrate === undefined ? saved : options.migrate(saved as never, version)
+    if (result instanceof Promise) result.catch(() => {})
+    else if (typeof result === 'object' && result !== null) return { ...initial, ...result }
+  } catch {
+    // The entity reports it when it starts.
+  }
+  return null
 }
 
 /** Accepts any call, and does nothing. */
@@ -37,6 +56,7 @@ const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
 class DryRun {
   stateVersion = 0
   readonly fields: string[] = []
+  migrated: Declared['migrated'] = () => null
   readonly cleanUps: (() => unknown)[] = []
   readonly context: EntityContext<never>
 
@@ -44,6 +64,7 @@ class DryRun {
     const state = (initial: object, options?: StateOptions<object>): object => {
       this.stateVersion = options?.version ?? 1
       this.fields.push(...Object.keys(initial))
+      this.migrated = (saved, version) => tryMigration(initial, options, saved, version)
       return copyOf(initial)
     }
     const known: Record<string | symbol, unknown> = {
