@@ -123,7 +123,7 @@ export function directions(sources: readonly Source[]): string[] {
       } else if (isTest(source.path)) {
         // anything
       } else if (ADAPTERS.has(source.path)) {
-        if (specifier.startsWith('@troupe/') && !/^@troupe\/core(\/internal)?$/.test(specifier))
+        if (specifier.startsWith('@troupe/') && !/^@troupe\/core(\/internal|\/node-disk)?$/.test(specifier))
           report(line, `an adapter imports ${specifier}; of ours it may import @troupe/core only`)
       } else if (direction === undefined)
         report(line, `packages/${name} has no line in DIRECTIONS; add one to scripts/rules/rules.ts`)
@@ -367,6 +367,7 @@ export function wrapped(sources: readonly Source[]): string[] {
         if (
           specifier.startsWith('node:') &&
           source.path !== NODE_DISK &&
+          source.path !== FILE_LOCK &&
           !isNodeCluster(source.path) &&
           !isThreads(source.path)
         )
@@ -382,8 +383,8 @@ export function wrapped(sources: readonly Source[]): string[] {
           )
         if (isThreads(target) && !isThreads(source.path))
           report(line, `${specifier} would load parts of Node with core; it is for those who import the entry threads`)
-        const isForNode = source.path === NODE_DISK_ENTRY || isNodeCluster(source.path)
-        if ((target === NODE_DISK || target === NODE_DISK_ENTRY) && !isForNode)
+        const isForNode = [NODE_DISK_ENTRY, NODE_DISK].includes(source.path) || isNodeCluster(source.path)
+        if ((target === NODE_DISK || target === FILE_LOCK || target === NODE_DISK_ENTRY) && !isForNode)
           report(line, `${specifier} would load node:fs with core; it is for those who import the entry node-disk`)
       }
       if (isModule(specifier, 'cbor-x') && source.path !== CBOR_X && !isTest(source.path))
@@ -402,6 +403,7 @@ export function wrapped(sources: readonly Source[]): string[] {
 const CBOR_X = 'packages/core/src/codec/cbor.ts'
 const RX = 'packages/core/src/rx'
 const NODE_DISK = 'packages/core/src/runtime/node-disk.ts'
+const FILE_LOCK = 'packages/core/src/runtime/file-lock.ts'
 /** Seeds and a lease of the host: what they ask is outside of any run, as a transport over sockets is. */
 const NODE_CLUSTER = 'packages/core/src/node-cluster'
 const NODE_DISK_ENTRY = 'packages/core/src/node-disk.ts'

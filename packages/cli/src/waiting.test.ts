@@ -172,14 +172,14 @@ test('the command reports failing work, gives it up, and sends it again [real ti
     /^1 .*entities wallet keep failing to handle 2 messages "credit".* is down/,
   )
   t.regex(await troupe('waiting wallet --dead-letter --yes'), /^0 Moved 2 items/)
-  t.regex(await troupe('status'), /^0 /)
+  while (!/^0 .*wallet have 2 dead letters/s.test(await troupe('status'))) await sleep(200)
   t.regex(
     await troupe('dead-letters wallet'),
     /^0 KEY .*\nada +credit +discarded +\S+ +{"cents":30} +the check \[2J is down\nada /,
   )
   t.regex(await troupe('dead-letters wallet --key bob'), /^0 No dead letter matches/)
   t.regex(await troupe('dead-letters wallet --reason faild'), /^2 --reason must be one of/)
-  t.regex(await troupe('dead-letters walet'), /^1 /)
+  t.regex(await troupe('dead-letters walet'), /^1 The cluster has no entity type "walet". It has: wallet/)
   t.regex(await troupe('dead-letters wallet --remove', 'no'), /^1 KEY .*Nothing was changed/s)
   t.is(await troupe('dead-letters wallet --message  --remove --yes'), '0 Deleted 0 dead letters.')
   isDown = false

@@ -21,12 +21,10 @@ export { ActorRef, nodeOf } from './actor/ref.ts'
 // Links, peers and clients
 
 export { DataCodec } from './codec/cbor.ts'
-export { lostClassIn } from './codec/lost-class.ts'
 export { temporalTypeOf } from './codec/marks.ts'
-export { skipItem } from './codec/well-formed.ts'
 export { AccessError } from './remoting/clients/access.ts'
 export { type Facade, type FacadeRequest, JOB_OPTIONS, type RequestedJob } from './remoting/clients/exposure.ts'
-export { refuseWorkOptions, WORK_OPTIONS } from './remoting/clients/work-options.ts'
+export { WORK_OPTIONS } from './remoting/clients/work-options.ts'
 export { clientUid } from './remoting/handshake/proofs.ts'
 export { carriedMsOf, lagOf, overdueMs, patiently, withLag } from './remoting/peers/patience.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
@@ -71,8 +69,6 @@ export { within } from './system/time-limit.ts'
 
 // Errors and options
 
-export { attach, attached } from './actor/cell/work.ts'
-export { hasPrivateMembers } from './codec/hidden-state.ts'
 export {
   assert,
   FrameTooLargeError,
@@ -88,4 +84,3 @@ export {
   toError,
 } from './errors.ts'
 export { checkOptions, defined, is, type OptionCheck, requireOptions } from './options.ts'
-export { ContextValue } from './runtime/isolation.ts'

@@ -3,8 +3,8 @@
 export { KeyReusedError, nextTime, ValueHash } from '@troupe/strategies/internal'
 export { checkGroupBackup, type GroupBackupSummary, type ReplicaGroupStatus } from '@troupe/strategies/replication'
 export { groupIn } from './backup/format.ts'
+export { keyFor, undoing } from './engine/undo-ids.ts'
 export { PERMIT, type Permit } from './entities/activation/permit.ts'
-export { keyFor, undoing } from './entities/api/undo-ids.ts'
 export { ExposedType, exposedType, problemOf, type View } from './entities/clients/exposed-type.ts'
 export {
   type Crashes,
@@ -24,7 +24,6 @@ export { AUTOMATIC_PREFIX, areDifferent } from './entities/format/request-ids.ts
 export type { Position, Update } from './entities/live/feeds.ts'
 export { Subscription } from './entities/live/subscription.ts'
 export type { DeadLetterListing } from './entities/storage/dead-letters.ts'
-export { hasDurableStore } from './local/local-data.ts'
 export { outsideOfShards } from './shards/busy-time.ts'
 export { clusterRelease } from './shards/cluster-release.ts'
 export { groupNamed } from './shards/group-marks.ts'

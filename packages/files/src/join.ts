@@ -1,7 +1,7 @@
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { hasDurableStore } from '@troupe/data/internal'
+import { store } from '@troupe/data'
 import { BlockDisk } from './blocks/block-disk.ts'
 import { type Blocks, MemoryBlocks } from './blocks/blocks.ts'
 import { FileSystem } from './file-system.ts'
@@ -46,7 +46,7 @@ export async function joinFileSystem(
   const isStorage = inMemory || folder !== undefined
   if (!isStorage && system.members.length === 0)
     throw new InvalidOptionError('fileSystem', 'folder', 'set outside a cluster, or "inMemory" in a test', folder)
-  const isDurable = hasDurableStore(system)
+  const { isDurable } = store(system)
   if (folder !== undefined && !isDurable) {
     const expected = 'a system whose store has a disk or an engine, because the names would be lost at a restart'
     throw new InvalidOptionError('fileSystem', 'system', expected, system.name)

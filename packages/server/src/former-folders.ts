@@ -8,6 +8,7 @@ import type { Settings } from './settings.ts'
 const MEETING_MS = 5_000
 /** The files that show the data of a type or a replica group. */
 const DATA_FILE = /^(store-has\.|replicas-)/
+const FOLDER_VARIABLE = /DATA|STOR|TROUPE|VOLUME|FOLDER/i
 
 /**
  * The default folder is named after `PORT`, so a node whose port has changed would start empty. A new folder may lie beside folders with
@@ -30,6 +31,25 @@ export async function checkFormerFolders(
   const why = `the default folder ${folder} is named after PORT and is empty, whereas there are data in ${used.join(', ')}`
   const wayOut = `if you have changed PORT, write DATA_FOLDER=${used[0]}; for a new node, write DATA_FOLDER=${folder}`
   throw settings.invalid('DATA_FOLDER', `set, because ${why} (${wayOut})`, undefined)
+}
+
+/**
+ * Refuses an empty folder if another variable, such as `DATA_DIR`, names one with the data of a node.
+ *
+ * @returns rejects with {@link InvalidOptionError}
+ */
+export async function checkNamedFolders(settings: Settings, folder: string): Promise<void> {
+  if ((await namesIn(folder)).length > 0) return
+  for (const name of settings.names.filter((name) => FOLDER_VARIABLE.test(name))) {
+    const other = settings.read(name)
+    if (other === undefined || !(await hasData(other))) continue
+    const wayOut = `write DATA_FOLDER=${other}, or for a new node DATA_FOLDER=${folder}`
+    throw settings.invalid(
+      'DATA_FOLDER',
+      `set, because ${name} is no setting, but names a folder with data (${wayOut})`,
+      undefined,
+    )
+  }
 }
 
 /** Whether a node that uses one of the folders connects in time. Rejects if this node stops first. */

@@ -22,13 +22,27 @@ function emptyFolder(t) {
   return folder
 }
 
+test('a variable that names a folder with data, in place of DATA_FOLDER, stops the start', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-settings-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  writeFileSync(join(folder, 'store-has.wallet'), '')
+  const starting = startNode({
+    env: { PORT: `${await freePort()}`, DATA_DIR: folder },
+    log: false,
+    stopOnSignals: false,
+  })
+  await t.throwsAsync(starting, {
+    message: /DATA_DIR is no setting, but names a folder with data \(write DATA_FOLDER=/,
+  })
+})
+
 test('a mistake that would lose the folder, the cluster, the backups or a rehearsal stops each start', async (t) => {
   const starts = [startNode, (options) => startServer({ ...options, server: createServer(), admit: () => null })]
   for (const [name, value, message] of [
     ...['DATA_FOLDR', 'DATA_FLODER', 'DATA_FOLDAR', 'DATAFOLDER', 'data-folder', 'TROUPE_DATA_FOLDER'].map((name) => [
       name,
       'volume',
-      /write DATA_FOLDER.*move its data from data/,
+      /write DATA_FOLDER.*kept its data in data/,
     ]),
     ['DATA_FLDR', '/data', /write DATA_FOLDER/],
     ['\uFEFFDATA_FOLDER', 'volume', /byte-order mark/],

@@ -71,6 +71,11 @@ export class Settings {
     throw this.invalid(setting, `corrected (${mistake}${note})`, this.has(setting) ? 'such a value' : undefined)
   }
 
+  /** The names of all variables, also those that are no settings. */
+  get names(): readonly string[] {
+    return Object.keys(this.#env)
+  }
+
   has(setting: string): boolean {
     return this.read(setting) !== undefined
   }

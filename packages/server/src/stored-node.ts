@@ -5,7 +5,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import type { WebSocketTransport } from '@troupe/transport-ws'
 import { startBackups } from './backups.ts'
-import { checkFormerFolders } from './former-folders.ts'
+import { checkFormerFolders, checkNamedFolders } from './former-folders.ts'
 import type { LaunchPlan } from './launch.ts'
 import type { S3CredentialProvider } from './s3/credentials.ts'
 import { type Endpoint, listenError, type Settings } from './settings.ts'
@@ -33,7 +33,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
   if (engine !== undefined && engine?.membership === undefined)
     throw settings.invalid('engine', 'an engine, such as postgres(pool)', typeof engine)
   if (engine === undefined) {
-    settings.checkMeant('DATA_FOLDER', `. If this node has run before, move its data from ${settings.folder(port)}`)
+    settings.checkMeant('DATA_FOLDER', `. If this node has kept its data in ${settings.folder(port)}, name that folder`)
     if (options.seeds === undefined) settings.checkMeant('SEEDS')
   }
   const secret = settings.secret()
@@ -56,8 +56,10 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
     },
     warnings: [...settings.warnings(), ...membershipWarnings(node)],
     prepare: async (system) => {
-      if (engine === undefined && !settings.has('DATA_FOLDER'))
+      if (engine === undefined && !settings.has('DATA_FOLDER')) {
+        await checkNamedFolders(settings, settings.folder(port))
         await checkFormerFolders(system, settings, settings.folder(port), seeds)
+      }
       const place =
         engine === undefined
           ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone(), ...settings.rowMemory() }

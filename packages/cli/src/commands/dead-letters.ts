@@ -30,6 +30,12 @@ export async function deadLetters(type: string, options: DeadLettersOptions, ter
   if (yes && !retry && !remove) throw new CommandError('--yes needs --retry or --remove.', CALLED_WRONGLY)
   const request = { kind: 'entities', name: type, ...filterOf(options) }
   const client = new ConsoleClient(options, terminal)
+  const { nodes } = await client.cluster()
+  const types = new Set(
+    nodes.flatMap(({ parts }) => parts).flatMap(({ kind, name }) => (kind === 'entities' ? name : [])),
+  )
+  if (!types.has(type))
+    throw new CommandError(`The cluster has no entity type "${type}". It has: ${[...types].join(', ') || 'none'}`)
   const list = async (): Promise<DeadLetterListing> =>
     (await client.get(`/part?${new URLSearchParams(request)}`, READ_MS)) as DeadLetterListing
   if (!retry && !remove) {

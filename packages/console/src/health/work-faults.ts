@@ -87,14 +87,14 @@ function deadLettersOfEntities({ nodes }: Survey): readonly Fault[] {
     .flatMap(({ kind, name, status }) =>
       (kind === 'entities' ? (status.deadLetters ?? []) : []).map((view) => ({ name, ...view })),
     )
-  views.sort((a, b) => a.ageMs - b.ageMs)
+  views.sort((a, b) => Number(b.hasFailed) - Number(a.hasFailed) || a.ageMs - b.ageMs)
   return Array.from(
     Map.groupBy(views, ({ name }) => name),
     ([subject, ofType]) => {
-      const { message, error, ageMs } = ofType[0]!
+      const { message, error, ageMs, hasFailed } = ofType[0]!
       const count = ofType.reduce((sum, view) => sum + view.count, 0)
       const cause = `entities ${subject} have ${counted(count, 'dead letter')}, most recently "${message}": ${error.slice(0, MAX_ERROR_LENGTH)}`
-      return deadLetterFault(subject, cause, `troupe dead-letters ${subject}`, ageMs)
+      return deadLetterFault(subject, cause, `troupe dead-letters ${subject}`, hasFailed && ageMs < NEW_DEAD_MS)
     },
   )
 }
@@ -190,10 +190,10 @@ function deadLetters(subject: string, { counts, latestDead }: QueueOverview): re
   if (latestDead === undefined) return []
   const { id, error, ageMs } = latestDead
   const cause = `queue ${subject} has ${counted(counts.dead, 'dead letter')}, most recently "${id}": ${error.slice(0, MAX_ERROR_LENGTH)}`
-  return [deadLetterFault(subject, cause, `troupe queues ${subject} list --status dead`, ageMs)]
+  return [deadLetterFault(subject, cause, `troupe queues ${subject} list --status dead`, ageMs < NEW_DEAD_MS)]
 }
 
-function deadLetterFault(subject: string, cause: string, command: string, ageMs: number): Fault {
+function deadLetterFault(subject: string, cause: string, command: string, isNew: boolean): Fault {
   const remedy = `see "${command}", and retry or remove them`
-  return { severity: ageMs < NEW_DEAD_MS ? 'warning' : 'notice', kind: 'dead-letters', subject, cause, remedy }
+  return { severity: isNew ? 'warning' : 'notice', kind: 'dead-letters', subject, cause, remedy }
 }

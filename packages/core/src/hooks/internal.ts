@@ -16,6 +16,7 @@ export { type AbandonReason, askIn, type Origin } from '../actor/ask/origin.ts'
 export { dueAskOf, inScopeOf, type Overload } from '../actor/ask/overload.ts'
 export type { PendingAsk } from '../actor/ask/pending-ask.ts'
 export { isHandlers, promiseOf } from '../actor/cell/promise-of.ts'
+export { attach, attached } from '../actor/cell/work.ts'
 export { ClusterRef } from '../actor/cluster-ref.ts'
 export { type Role, withRole } from '../actor/handler-roles.ts'
 export type { Watcher } from '../actor/watcher.ts'
@@ -25,6 +26,7 @@ export type { Deferred, MemberChanges, Renewal } from '../cluster/membership/mem
 export { SharedPayload } from '../codec/encoded.ts'
 export { describeHidden } from '../codec/hidden-state.ts'
 export { bytesOf, textOf } from '../codec/text.ts'
+export { skipItem } from '../codec/well-formed.ts'
 export { NameTakenError, NoMessageError } from '../errors.ts'
 export type { Relay } from '../remoting/clients/access.ts'
 export { RemoteReply } from '../remoting/inbound/answers.ts'
@@ -33,6 +35,7 @@ export { RemoteRef } from '../remoting/peers/remote-ref.ts'
 export { mixed } from '../remoting/wire/seal.ts'
 export { diskFolders } from '../runtime/disk.ts'
 export { asGrace } from '../runtime/grace.ts'
+export { ContextValue } from '../runtime/isolation.ts'
 export { projectOf } from '../runtime/project.ts'
 export { readinessState } from '../system/readiness.ts'
 export type { RetryOptions } from '../system/retry.ts'
@@ -98,7 +101,7 @@ export {
   timeToStopMs,
 } from '../actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../actor/threading.ts'
-export { classTraitsOf } from '../codec/hidden-state.ts'
+export { classTraitsOf, hasPrivateMembers } from '../codec/hidden-state.ts'
 export { Fifo } from '../mailbox/fifo.ts'
 export { hasRoomFor, tellAhead } from '../remoting/peers/patience.ts'
 export { isNodeDown, whenSilent } from '../remoting/peers/remote-ref.ts'
@@ -122,7 +125,9 @@ export { OpenListenerError, RefusedError } from '../transport/link-errors.ts'
 // For workflows
 
 export type { WorkSpan } from '../actor/cell/tracing.ts'
+export { lostClassIn } from '../codec/lost-class.ts'
 export type { Schema } from '../remoting/clients/exposure.ts'
+export { refuseWorkOptions } from '../remoting/clients/work-options.ts'
 
 // For examples
 

@@ -11,9 +11,9 @@ import {
   type OptionCheck,
   requireOptions,
 } from '@troupe/core/internal'
-import { keyFor } from '../entities/api/undo-ids.ts'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
+import { keyFor } from './undo-ids.ts'
 
 /** A message to an entity, the start of a run, or a new job. */
 export type CallKind = 'message' | 'run' | 'job'

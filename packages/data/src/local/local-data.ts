@@ -1,4 +1,4 @@
-import { type ActorSystem, type Disk, type Extension, extension, type Ref } from '@troupe/core'
+import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
 import type { Host, HostOptions } from '../embedded/host/protocol.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
@@ -91,9 +91,3 @@ export const localData: Extension<LocalData> = /* @__PURE__ */ extension<LocalDa
   deleted: new Set(),
   holds: new Set(),
 }))
-
-/** Whether the store of a node has a disk or an engine. */
-export function hasDurableStore(system: ActorSystem): boolean {
-  const { defaults } = system.extension(localData)
-  return (defaults?.disk ?? defaults?.engine) !== undefined
-}

@@ -123,10 +123,12 @@ export interface EntitiesView {
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
 }
 
-/** The dead letters of a shard that neither a handler nor an operator has chosen. */
+/** The dead letters of a shard that no handler has refused. */
 export interface DeadLettersView {
-  /** At most 1,000 are counted. The other fields describe the latest of those. */
+  /** At most 1,000 are counted. */
   readonly count: number
+  /** False if an operator has given up all of them. The other fields describe the latest one, and prefer a failed one. */
+  readonly hasFailed: boolean
   readonly message: string
   readonly error: string
   readonly ageMs: number

@@ -153,6 +153,12 @@ export class Store {
     this.#system = system
   }
 
+  /** Whether the store has a disk or an engine. */
+  get isDurable(): boolean {
+    const { defaults } = this.#system.extension(localData)
+    return (defaults?.disk ?? defaults?.engine) !== undefined
+  }
+
   /** Whether this node has the option `rehearsal`. Check it before other work that must not reach the outside world. */
   get isRehearsal(): boolean {
     return this.#system.extension(localData).defaults?.rehearsal === true

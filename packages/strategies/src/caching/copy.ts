@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
-import { classTraitsOf, describeHidden } from '@troupe/core/hooks/internal'
-import { ActorRef, hasPrivateMembers } from '@troupe/core/internal'
+import { classTraitsOf, describeHidden, hasPrivateMembers } from '@troupe/core/hooks/internal'
+import { ActorRef } from '@troupe/core/internal'
 
 type Fields = Record<PropertyKey, unknown>
 

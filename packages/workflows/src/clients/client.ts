@@ -1,7 +1,8 @@
 /** The workflows and queues of a cluster, for pages and other clients. */
 import { AskError, type AskOptions, type Payload, type Protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkSystem, onAbort, refuseWorkOptions, SystemStoppedError } from '@troupe/core/internal'
+import { refuseWorkOptions } from '@troupe/core/hooks/internal'
+import { checkSystem, onAbort, SystemStoppedError } from '@troupe/core/internal'
 import { type EntityAskOptions, entities, type FollowedRef, type Live } from '@troupe/data/client'
 import type { RunInfo } from '../workflow/messages.ts'
 import type { Result, SignalName, WorkflowShape } from '../workflow/workflow.ts'

@@ -1,9 +1,9 @@
 import type { ActorSystem, Random } from '@troupe/core'
 import type { WorkSpan } from '@troupe/core/hooks/internal'
+import { lostClassIn } from '@troupe/core/hooks/internal'
 import {
   type Attempt,
   internalsOf,
-  lostClassIn,
   NotSerializableError,
   resumeTrace,
   toError,

@@ -3,7 +3,7 @@
  * take effect again. So each gets an id, from the identity of the handled message and the ask's number among those with its target and
  * name. Every run derives the same ids.
  */
-import { attached } from '@troupe/core/internal'
+import { attached } from '@troupe/core/hooks/internal'
 import { derivedId } from '../format/request-ids.ts'
 
 /** The numbers of asks, by the path of their target and their name. */

@@ -10,6 +10,7 @@ import {
 } from '@troupe/core/hooks/internal'
 import type { ActorRef } from '@troupe/core/internal'
 import { SystemStoppedError, wrongId } from '@troupe/core/internal'
+import { keyFor } from '../../engine/undo-ids.ts'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
@@ -26,7 +27,6 @@ import { LocalSubscription } from '../live/subscription.ts'
 import type { Carried } from '../routing/pending.ts'
 import { HandlerRun } from './derived-ids.ts'
 import type { EntityTypes, JoinedType } from './types.ts'
-import { keyFor } from './undo-ids.ts'
 
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }

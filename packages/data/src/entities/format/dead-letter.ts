@@ -37,7 +37,7 @@ const codec = /* @__PURE__ */ new DataCodec()
 /** @param key the entity whose shard stores it @param number orders the dead letters of that entity */
 export function changeOfLetter(key: string, number: number, { work, reason, error, atMs }: DeadLetter): Change {
   const packed: PackedLetter = [1, packWork(work), reason, error, atMs]
-  const change = { key: deadLetterRow(key, number, reason === 'failed'), value: codec.encode(packed).slice() }
+  const change = { key: deadLetterRow(key, number, reason === 'refused'), value: codec.encode(packed).slice() }
   return reason === 'refused' ? { ...change, expiresAtMs: atMs + REFUSED_KEPT_MS } : change
 }
 

@@ -23,7 +23,7 @@ const COLLECTIONS = 'r'
 /** The prefix of the rows of unsorted indexes. */
 const INDEXES = 'i'
 const BESIDE = 'v'
-/** The prefix of the dead letters that someone has chosen. The second character of an event row, the length of its key, is smaller. */
+/** The prefix of the dead letters that a handler has refused. The second character of an event row, the length of its key, is smaller. */
 export const DEAD_LETTERS: string = `${BESIDE}\u03fd`
 /** The prefix of the other dead letters, which the status reports. */
 export const FAILED_LETTERS: string = `${BESIDE}\u03fe`
@@ -87,8 +87,8 @@ export function outboxRow(key: string, number: number): string {
   return OUTBOX + key + ordered(number)
 }
 
-export function deadLetterRow(key: string, number: number, hasFailed: boolean): string {
-  return (hasFailed ? FAILED_LETTERS : DEAD_LETTERS) + key + ordered(number)
+export function deadLetterRow(key: string, number: number, isRefused: boolean): string {
+  return (isRefused ? DEAD_LETTERS : FAILED_LETTERS) + key + ordered(number)
 }
 
 /** Ids with the same 53-bit hash share a row. */

@@ -12,7 +12,9 @@
  *
  * A root without fields, such as an array, has no room for patches, and is copied like a message. A state is never such a root.
  */
-import { ActorRef, FrameTooLargeError, NotSerializableError, skipItem } from '@troupe/core/internal'
+
+import { skipItem } from '@troupe/core/hooks/internal'
+import { ActorRef, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
 import {
   DICTIONARY,
   type Flattening,

@@ -1,5 +1,6 @@
 import { AskError, type Caller, type Context, InvalidOptionError } from '@troupe/core'
 import {
+  attach,
   causeOfInterruption,
   inScopeOf,
   interruptionOf,
@@ -7,7 +8,7 @@ import {
   type Origin,
   promiseOf,
 } from '@troupe/core/hooks/internal'
-import { type ActorRef, attach, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
+import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
 import { dueTime } from '@troupe/strategies/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'

@@ -12,7 +12,7 @@ const NUMBERS_PER_MS = 2_048
 /** Changes within this time share one count. */
 const RECOUNT_MS = 1_000
 
-/** Makes the rows of a shard's dead letters, and counts those with the reason `failed` for the status. */
+/** Makes the rows of a shard's dead letters, and counts those that no handler has refused, for the status. */
 export class DeadLetters {
   /** The rows whose deletion is not saved yet. */
   readonly leaving: Set<string> = new Set()
@@ -58,10 +58,13 @@ export class DeadLetters {
 
   #count(rows: readonly Row[]): void {
     const letters = rows.map(([, { value }]) => decodeLetter(value))
-    const [latest] = letters.sort((a, b) => b.atMs - a.atMs)
+    const failed = letters.filter(({ reason }) => reason === 'failed')
+    const [latest] = (failed.length > 0 ? failed : letters).sort((a, b) => b.atMs - a.atMs)
     if (latest === undefined) this.#counted = null
-    else
-      this.#counted = { count: rows.length, message: nameOfWork(latest.work), error: latest.error, atMs: latest.atMs }
+    else {
+      const { work, error, atMs } = latest
+      this.#counted = { count: rows.length, hasFailed: failed.length > 0, message: nameOfWork(work), error, atMs }
+    }
   }
 }
 

@@ -300,6 +300,7 @@ export class Outbox {
     const row = outboxRow(sender, stamp.number)
     const saved = (): void => {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
+      if (letter !== undefined) this.#shard.deadLetters.saved([letter])
     }
     if (letter === undefined) this.#shard.deletions.add(row, saved)
     else this.#shard.save({ batch: () => [{ key: row, value: null }, letter], saved, conflicted: () => {} })

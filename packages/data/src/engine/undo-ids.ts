@@ -2,7 +2,7 @@
  * The undo of a workflow's step gets the `id` of that step, to find its effect. As an idempotency key, that id would make the undo a
  * duplicate of the step. So each request of the undo that has this id gets a suffix.
  */
-import { ContextValue } from '@troupe/core/internal'
+import { ContextValue } from '@troupe/core/hooks/internal'
 
 const undone = /* @__PURE__ */ new ContextValue<string>()
 
