@@ -38,8 +38,8 @@ function shop(system, release, options) {
     send: ([key, name, line]) => ctx.tell(ctx.entity(Ledger, key), name, line),
   }))
   return {
-    ledgers: entities(system, ledger, { inMemory: true, ...options }),
-    tills: entities(system, till, { inMemory: true, ...options }),
+    ledgers: entities(system, ledger, options),
+    tills: entities(system, till, options),
   }
 }
 
@@ -117,7 +117,7 @@ async function operated(t) {
 test('the command lists waiting work, and moves it only when told to [real time]', async (t) => {
   const { system, troupe, letters } = await operated(t)
   const readOnly = await serveConsole(system)
-  const { ledgers, tills } = shop(system, 'old')
+  const { ledgers, tills } = shop(system, 'old', { inMemory: true })
   const key = 'main\u001b[2J\n'
   t.regex(await troupe('waiting'), /^0 No message, job, alarm or run keeps failing/)
   await ledgers.get(key).ask('plan', undefined, PATIENT)

@@ -46,6 +46,7 @@ function arriveWithId(request: Request, id: string): void {
     running.duplicates.push(request)
     return
   }
+  type.hasSeenAutomaticId ||= requestId.isAutomatic
   mailbox.ids.set(id, request)
   request.id = requestId
   if (!requestId.isDerived) request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
@@ -54,7 +55,8 @@ function arriveWithId(request: Request, id: string): void {
     loaded: (stored) => {
       const first = requestId.loaded(stored, type.clock.wall())
       if (first !== null && !request.hasOutcome) {
-        if (requestId.isDerived) renew(request.activation, requestId)
+        // An entry of 0.5.0 has no digest, and may have a passing failure.
+        if (requestId.isDerived && first.digest !== undefined) renew(request.activation, requestId)
         answerWhenSaved(request, reuseOf(first, request.name, requestId) ?? first.outcome ?? notKept())
       }
       runner.resume()

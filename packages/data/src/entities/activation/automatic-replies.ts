@@ -1,7 +1,6 @@
 /** `ctx.forget` erases the replies that an entity has saved under ids that no user has chosen: for the typed HTTP client, or for a handler. */
 import type { StoredRow } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
-import { gateOf } from '../format/gate-protocol.ts'
 import { withoutAutomaticReplies } from '../format/request-ids.ts'
 import { idRows, keyOf } from '../format/row-keys.ts'
 import { PAGE_ROWS } from '../row/collections.ts'
@@ -17,12 +16,6 @@ interface Erasure {
 type Visit = (name: string, stored: StoredRow) => void
 
 const latestErasures = /* @__PURE__ */ new WeakMap<Activation, Erasure>()
-
-/** Workflows and queues save no data in such replies. The rows of 0.5.0 do not say whether they have any, but a client needs a rule. */
-export function mayHaveAutomaticReplies({ type, row }: Activation): boolean {
-  if (!type.runsUsersHandlers) return false
-  return row.hasAutomaticReplies || type.carrier.access.rulesFor(gateOf(type.name).id) !== null
-}
 
 /**
  * Resolves when the erasure is saved.

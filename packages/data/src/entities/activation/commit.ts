@@ -7,7 +7,7 @@ import { type Failure, failureOf, type Outcome } from '../format/outcome.ts'
 import { applyEffects, planWrite, recordRequest, recordResults, type Write } from '../turn/apply.ts'
 import { isFailure, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import { eraseAutomaticReplies, mayHaveAutomaticReplies, noteAutomaticReply } from './automatic-replies.ts'
+import { eraseAutomaticReplies, noteAutomaticReply } from './automatic-replies.ts'
 import { sweepRows } from './clean-up.ts'
 import type { Inbound } from './inbound.ts'
 import { eraseReplies, pollIfDue } from './sender-polls.ts'
@@ -45,8 +45,7 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
   const { changes } = turn
   if (changes !== null) activation.gate.release(() => activation.shard.deadLetters.saved(changes))
   // A backup or a compaction may follow the answer immediately.
-  const erasure =
-    turn.isForgotten && mayHaveAutomaticReplies(activation) ? eraseAutomaticReplies(activation, turn) : null
+  const erasure = turn.isForgotten && type.mayHaveAutomaticReplies ? eraseAutomaticReplies(activation, turn) : null
   for (const [message, result] of turn.results) {
     message.applied(result)
     if (result === 'stashed') activation.mailbox.stash(message)

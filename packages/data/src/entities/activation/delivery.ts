@@ -81,7 +81,7 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   override get identity(): string | null {
     const { source, message } = this
     if (source === null) return message.identity ?? crashKeyOf(this)
-    return `${source.storage}${crashKeyOf(this)}`
+    return source.identity ?? `${source.storage}${crashKeyOf(this)}`
   }
 
   // Waiting for a handler
@@ -157,7 +157,10 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     // The outbox of an engine keeps its failed calls itself.
     if (this.call !== null) return
     const { shard, type, key } = this.activation
-    const message = { type: type.name, key, name: this.message.name, payload: this.message.payload, trace: undefined }
+    const { name, payload } = this.message
+    // The asks of a failed attempt must not take effect again. A refusal has committed its turn.
+    const identity = this.#deadReason === 'refused' ? null : this.identity
+    const message = { type: type.name, key, name, payload, identity, trace: undefined }
     turn.change(shard.deadLetters.changeOf(key, { message }, this.#deadReason, cause))
   }
 

@@ -73,10 +73,8 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     return this
   }
 
-  /** A retry changes the time of an alarm, and so does each repetition. */
   override get identity(): string {
-    const { mark, repetition, atMs } = this.alarm
-    return mark === undefined || repetition !== null ? `${this.slot}/${mark}/${atMs}` : mark
+    return this.alarm.mark ?? `${this.slot}/${this.alarm.atMs}`
   }
 
   override get waitingId(): string {

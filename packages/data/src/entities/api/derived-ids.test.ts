@@ -1,3 +1,4 @@
+import { statusParts } from '@troupe/core/internal'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 
@@ -101,6 +102,109 @@ test('the task of a deferred reply makes its asks once through a failover (E3)',
       [60, 60],
     ],
   )
+})
+
+/** A payer whose `pay` makes asks, and then throws while `outage.isOn`. */
+async function outageAfter(asks) {
+  const outage = { isOn: true }
+  let calls = 0
+  const payer = (ctx) => {
+    const state = ctx.state({ paid: 0 })
+    return {
+      message: () => ctx.tell(ctx.self, 'pay'),
+      cron: () => ctx.alarm('pay', { cron: '*/5 * * * *', backoff: { maxMs: 5_000 } }),
+      async pay() {
+        await asks(ctx.entity(Payee, 'shop'), outage)
+        if (outage.isOn) throw new Error('the printer is down')
+        state.paid += 30
+      },
+      paid: () => state.paid,
+    }
+  }
+  const payee = (ctx) => {
+    const state = ctx.state({ cents: 0 })
+    return {
+      deposit: () => (state.cents += 30),
+      flaky() {
+        if (++calls === 1) throw new Error('once')
+        state.cents += 30
+      },
+      deferred() {
+        const reply = ctx.reply()
+        state.cents += 30
+        ctx.task(() => ctx.sleep(10).then(() => reply.resolve('done')))
+        return reply
+      },
+      forwarded: () => ctx.forward(ctx.entity(Payee, 'other'), 'balance'),
+      withdraw: () => (state.cents -= 30),
+      close() {
+        ctx.forget()
+        return 'receipt'
+      },
+      balance: () => state.cents,
+    }
+  }
+  const cluster = await EntityCluster.start({ payer, payee })
+  const totals = async () => [await cluster.ask('ada', 'paid'), await cluster.ask('payee/shop', 'balance')]
+  return { cluster, outage, totals }
+}
+
+for (const [name, asks, cents] of [
+  ['a deferred reply', (shop) => shop.ask('deferred'), 30],
+  ['a forward', (shop) => shop.ask('forwarded'), 0],
+  ['a retry of its own', (shop) => shop.ask('flaky').catch(() => shop.ask('flaky')), 30],
+  ['an erased entity', (shop) => shop.ask('close'), 0],
+  ['a read before it', (shop) => shop.ask('balance').then(() => shop.ask('deposit')), 30],
+])
+  test(`a failing message ends, and has its effect once, after an ask with ${name} (E3, E5)`, async (t) => {
+    const { cluster, outage, totals } = await outageAfter(asks)
+    await cluster.ask('ada', 'message')
+    await cluster.world.advance(5_000)
+    outage.isOn = false
+    await cluster.world.advance(11_000)
+    t.deepEqual(await totals(), [30, cents])
+  })
+
+for (const start of ['message', 'id'])
+  test(`a handler that takes its ask back and throws makes it again after a restart: ${start} (E3)`, async (t) => {
+    const { cluster, outage, totals } = await outageAfter(async (shop, { isOn }) => {
+      await shop.ask('deposit')
+      if (isOn) await shop.ask('withdraw')
+    })
+    const pay = () => cluster.ask('ada', 'pay', undefined, { id: 'order-1' })
+    await (start === 'id' ? pay() : cluster.ask('ada', 'message'))
+    await cluster.world.advance(5_000)
+    outage.isOn = false
+    await cluster.restart()
+    await (start === 'id' ? pay() : cluster.world.advance(15_000))
+    t.deepEqual(await totals(), [30, 30])
+  })
+
+test('the attempts of a cron alarm make its ask once, and its next time makes it again (E3)', async (t) => {
+  const { cluster, outage, totals } = await outageAfter((shop) => shop.ask('deposit'))
+  await cluster.ask('ada', 'cron')
+  await cluster.world.advance(320_000)
+  outage.isOn = false
+  await cluster.world.advance(6_000)
+  t.deepEqual(await totals(), [30, 30])
+  await cluster.world.advance(300_000)
+  t.deepEqual(await totals(), [60, 60])
+})
+
+test('a message that is given up and sent again does not repeat its ask (E3)', async (t) => {
+  const { cluster, outage, totals } = await outageAfter((shop) => shop.ask('deposit'))
+  await cluster.ask('ada', 'message')
+  await cluster.world.advance(15_000)
+  const { act } = [...cluster.system.extension(statusParts)].find(
+    ({ kind, name }) => kind === 'entities' && name === 'payer',
+  )
+  const options = { signal: new AbortController().signal, onProgress() {} }
+  t.like(await cluster.during(act({ action: 'discard' }, options)), { moved: 1 })
+  t.like(await cluster.during(act({ action: 'retry' }, options)), { changed: 1 })
+  await cluster.restart()
+  outage.isOn = false
+  await cluster.world.advance(15_000)
+  t.deepEqual(await totals(), [30, 30])
 })
 
 test('a repeated handler whose ask has another payload fails, and changes nothing more', async (t) => {

@@ -12,7 +12,9 @@ import type { ActorRef } from '@troupe/core/internal'
 import { SystemStoppedError, wrongId } from '@troupe/core/internal'
 import { keyFor } from '../../engine/undo-ids.ts'
 import { HELD_MS } from '../../local/local-data.ts'
+import { pause } from '../../time/sleep.ts'
 import { pathOf } from '../format/region-protocol.ts'
+import { positionOf } from '../format/row-keys.ts'
 import { copyOf } from '../format/values.ts'
 import {
   type EntityAskOptions,
@@ -32,6 +34,10 @@ import type { EntityTypes, JoinedType } from './types.ts'
 const FIRST: AskOptions = { timeoutMs: 60_000 }
 const HELD: AskOptions = { timeoutMs: HELD_MS }
 const DEFAULTS: AskOptions = {}
+/** The attempts of a report outlast a failover of the entity. */
+const REPORT_ATTEMPTS = 8
+const REPORT_PAUSE_MS = 500
+const REPORT: AskOptions = { timeoutMs: 1_000 }
 
 /** @internal */
 export interface Requested {
@@ -98,20 +104,34 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     const wrong = wrongOption(all)
     if (wrong !== null) return Promise.reject(wrong)
     const copy = copyOf(payload)
-    const id = all?.id ?? this.derivedIdFor(name)
-    const answer: Promise<Reply<P, K>> = this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
-      this.carry(name, copy, ask.actFor(callerIn(all)), {
-        id,
-        onRead: all?.id === undefined ? this.#sender?.onRead : undefined,
-      }),
-    )
-    if (all?.id === undefined) this.#sender?.countAsk(this, name, answer)
+    const send = (id: string | undefined, onRead?: () => void): Promise<Reply<P, K>> =>
+      this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
+        this.carry(name, copy, ask.actFor(callerIn(all)), { id, onRead }),
+      )
+    if (all?.id !== undefined) return send(all.id)
+    const answer = this.withDerivedId(name, (id) => send(id, this.#sender?.onRead))
+    this.#sender?.countAsk(this, name, answer)
     return answer
   }
 
-  /** The id of an ask that an entity's handler makes without one. @internal */
-  derivedIdFor(name: string): string | undefined {
-    return this.#joined?.region.type.runsUsersHandlers === true ? HandlerRun.nextId(this.path, name) : undefined
+  /** Sends an ask without an id. It gets one if an entity's handler makes it. @internal */
+  withDerivedId<T>(name: string, send: (id: string | undefined) => Promise<T>): Promise<T> {
+    const isOfUser = this.#joined?.region.type.runsUsersHandlers === true
+    return isOfUser ? HandlerRun.ask(this, name, send) : send(undefined)
+  }
+
+  /** @internal */
+  async reportThrow(ids: readonly string[]): Promise<void> {
+    const { key } = this
+    const { router } = this.#joined!
+    for (let attempt = 0; attempt < REPORT_ATTEMPTS && !router.isStopped; attempt++) {
+      const claim = router.claimAt(positionOf(key))
+      const report = claim && { shard: claim.shard, fence: claim.fence, key, ids }
+      const isDone = await claim?.region.ask('$threw', report!, REPORT).catch(() => false)
+      if (isDone === true) return
+      router.askForClaims()
+      await pause(router.system, REPORT_PAUSE_MS)
+    }
   }
 
   /** Asks for an HTTP request, whose id must not return with another fingerprint. The payload is not copied. @internal */

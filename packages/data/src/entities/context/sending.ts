@@ -74,8 +74,9 @@ export function ask(
   // The `load` of a cache may write, which only its user knows.
   const isDeclaredWrite = options?.idempotent === false && !(ref instanceof EntityRef)
   const onRead = isRepeatable || isDeclaredWrite ? undefined : life.onRead
-  const id = options?.id ?? (ref instanceof EntityRef && !isRepeatable ? ref.derivedIdFor(name) : undefined)
-  const answer = startAsk(life, ref, name, payload, optionsForTarget(options), { id, onRead })
+  const start = (id: string | undefined): Promise<unknown> =>
+    startAsk(life, ref, name, payload, optionsForTarget(options), { id, onRead })
+  const answer = ref instanceof EntityRef && !isRepeatable ? ref.withDerivedId(name, start) : start(options?.id)
   if (!isRepeatable) life.countAsk(ref, name, answer, onRead)
   return answer
 }

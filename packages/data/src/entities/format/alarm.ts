@@ -17,7 +17,7 @@ export interface Alarm {
   readonly failures: number
   /** Whether it is a job that starts with each incarnation, whatever its time. */
   readonly isRunning: boolean
-  /** Differs for each call of `ctx.alarm`, see `Repeatable`. Absent for jobs, in workflows and queues, and in the rows of 0.5.0. */
+  /** Differs for each call of `ctx.alarm` and each repetition, see `Repeatable`. Absent for jobs, in workflows and queues, and in the rows of 0.5.0. */
   readonly mark?: string | undefined
   /** The trace context of `ctx.job`. It is not stored, like that of a durable message. */
   readonly trace?: string

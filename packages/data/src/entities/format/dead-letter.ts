@@ -24,7 +24,7 @@ export interface DeadLetter {
 }
 
 type PackedWork =
-  | readonly [kind: 'message', type: string, key: string, name: string, payload: Uint8Array]
+  | readonly [kind: 'message', type: string, key: string, name: string, payload: Uint8Array, identity: string | null]
   | readonly [kind: 'alarm', alarm: PackedAlarm]
 
 type PackedLetter = readonly [version: 1, work: PackedWork, reason: DeadReason, error: string, atMs: number]
@@ -52,12 +52,12 @@ export function nameOfWork(work: DeadWork): string {
 
 function packWork(work: DeadWork): PackedWork {
   if ('alarm' in work) return ['alarm', packAlarm(work.alarm)]
-  const { type, key, name, payload } = work.message
-  return ['message', type, key, name, payload]
+  const { type, key, name, payload, identity = null } = work.message
+  return ['message', type, key, name, payload, identity]
 }
 
 function unpackWork(packed: PackedWork): DeadWork {
   if (packed[0] === 'alarm') return { alarm: unpackAlarm(packed[1]) }
-  const [_kind, type, key, name, payload] = packed
-  return { message: { type, key, name, payload, trace: undefined } }
+  const [_kind, type, key, name, payload, identity] = packed
+  return { message: { type, key, name, payload, identity, trace: undefined } }
 }

@@ -13,7 +13,7 @@ export interface EncodedMessage {
   readonly name: string
   /** The encoded result of `packPayload`. */
   readonly payload: Uint8Array
-  /** Set when it is stashed, and so loses its source. See `Repeatable`. */
+  /** Set when it is stashed or becomes a dead letter, and so loses its source. See `Repeatable`. */
   identity?: string | null
 }
 
@@ -44,6 +44,8 @@ export interface Source {
   readonly stamp: Stamp
   /** Whether an earlier claim saved the message, perhaps with another program. */
   readonly isInherited: boolean
+  /** That of a dead letter that is sent again. */
+  readonly identity?: string | null | undefined
 }
 
 export type PackedStamp = readonly [fence: number, shard: number, number: number]
@@ -56,9 +58,18 @@ export type PackedSource = readonly [
   key: string,
   stamp: PackedStamp,
   isInherited: boolean,
+  identity?: string,
 ]
 
-type OutboxRow = readonly [version: 1, stamp: PackedStamp, type: string, key: string, name: string, payload: Uint8Array]
+type OutboxRow = readonly [
+  version: 1,
+  stamp: PackedStamp,
+  type: string,
+  key: string,
+  name: string,
+  payload: Uint8Array,
+  identity?: string,
+]
 
 const dataCodec = /* @__PURE__ */ new DataCodec()
 
@@ -74,27 +85,35 @@ export function unpackStamp([fence, shard, number]: PackedStamp): Stamp {
   return { fence, shard, number }
 }
 
-export function packSource({ type, storage, from, to, key, stamp, isInherited }: Source): PackedSource {
-  return [type, storage, from, to, key, packStamp(stamp), isInherited]
+export function packSource({ type, storage, from, to, key, stamp, isInherited, identity }: Source): PackedSource {
+  const packed = [type, storage, from, to, key, packStamp(stamp), isInherited] as const
+  return identity ? [...packed, identity] : packed
 }
 
-export function unpackSource([type, storage, from, to, key, stamp, isInherited]: PackedSource): Source {
-  return { type, storage, from, to, key, stamp: unpackStamp(stamp), isInherited }
+export function unpackSource([type, storage, from, to, key, stamp, isInherited, identity]: PackedSource): Source {
+  return { type, storage, from, to, key, stamp: unpackStamp(stamp), isInherited, identity }
 }
 
-export function encodeOutboxRow(stamp: Stamp, { type, key, name, payload }: DurableMessage): Uint8Array {
-  const row: OutboxRow = [1, packStamp(stamp), type, key, name, payload]
+export function encodeOutboxRow(stamp: Stamp, { type, key, name, payload, identity }: DurableMessage): Uint8Array {
+  const fields = [1, packStamp(stamp), type, key, name, payload] as const
+  const row: OutboxRow = identity ? [...fields, identity] : fields
   return dataCodec.encode(row).slice()
 }
 
 export function decodeOutboxRow(value: Uint8Array): { readonly stamp: Stamp; readonly message: DurableMessage } {
-  const [_version, stamp, type, key, name, payload] = dataCodec.decode(value) as OutboxRow
-  return { stamp: unpackStamp(stamp), message: { type, key, name, payload, trace: undefined } }
+  const [_version, stamp, type, key, name, payload, identity] = dataCodec.decode(value) as OutboxRow
+  return {
+    stamp: unpackStamp(stamp),
+    message: { type, key, name, payload, trace: undefined, ...(identity && { identity }) },
+  }
 }
 
 /** The maximum size of a message in a write and in the outbox. */
-export function bytesOfMessage(sender: string, { type, key, name, payload }: DurableMessage): number {
-  return bytesOfChange(OUTBOX + sender, 52 + type.length + 3 * (key.length + name.length) + payload.length)
+export function bytesOfMessage(sender: string, { type, key, name, payload, identity }: DurableMessage): number {
+  return bytesOfChange(
+    OUTBOX + sender,
+    52 + (identity?.length ?? 0) + type.length + 3 * (key.length + name.length) + payload.length,
+  )
 }
 
 /** The value to encode for a message that may be sent in the name of a caller. */

@@ -42,6 +42,14 @@ export interface Region {
   $discard: (filter: WaitingFilter) => number
   /** Returns when the action is saved: false if the dead letter is gone. Or rejects with {@link MovedError}. */
   $deadLetter: (action: LetterAction) => boolean
+  /** Reports that a handler has thrown after its asks to an entity. Returns whether this node runs that entity, and has saved the result. */
+  $threw: (report: ThrowReport) => boolean
+}
+
+export interface ThrowReport extends Addressed {
+  readonly key: string
+  /** The derived ids of the asks. */
+  readonly ids: readonly string[]
 }
 
 export interface LetterAction extends Addressed {

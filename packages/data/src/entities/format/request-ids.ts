@@ -104,6 +104,8 @@ export class RequestId {
   readonly keptMs: number
   /** Whether a request with this key has changed something, or has its outcome stored. It then never runs again. */
   isSpent = false
+  /** Whether a write has its row. */
+  isStored = false
   /** Null until the row is loaded. It has entries of other ids only if their hashes collide. */
   #entries: readonly Entry[] | null = null
 
@@ -139,6 +141,7 @@ export class RequestId {
   /** The change that saves the outcome of the request. */
   change(name: string, outcome: Outcome | null, wallMs: number): Change {
     assert(this.#entries !== null, 'a request with an id has its turn after the row of the id is loaded')
+    this.isStored = true
     const keptUntilMs = Math.ceil(wallMs) + this.keptMs
     const others = this.#entries.filter(({ id }) => id !== this.id)
     const { id, fingerprint, digest } = this
@@ -159,7 +162,8 @@ export class RequestId {
 }
 
 /**
- * The change that erases the replies to automatic ids in a row, up to a time. Their requests still count as handled.
+ * The change that erases the replies to automatic ids in a row, up to a time. Their requests still count as handled. A durable message
+ * could not end without the replies to its asks, so those stay.
  *
  * @returns null if no such reply has data. One byte is a value such as `undefined` or `true`
  */
@@ -167,7 +171,7 @@ export function withoutAutomaticReplies(row: string, value: Uint8Array, wallMs: 
   const entries = (codec.decode(value) as readonly PackedEntry[]).map(unpackEntry)
   const isErased = ({ id, outcome, keptUntilMs }: Entry): boolean =>
     plainId(id).startsWith(AUTOMATIC_PREFIX) &&
-    keptUntilMs <= Math.ceil(wallMs) + keptMsOf(plainId(id)) &&
+    keptUntilMs <= Math.ceil(wallMs) + REMEMBERED_MS &&
     outcome !== null &&
     bytesOfOutcome(outcome) > 1
   if (!entries.some(isErased)) return null

@@ -28,8 +28,6 @@ export interface SavedRow {
   readonly sessions: readonly SavedSession[]
   readonly marks: readonly Mark[]
   readonly stashed: readonly EncodedMessage[]
-  /** See `EntityRow`. */
-  readonly hasAutomaticReplies: boolean
   readonly alarms: readonly Alarm[]
   readonly declared: readonly string[]
   readonly deleted: readonly string[]
@@ -114,8 +112,7 @@ type Extension = readonly [
   alarms?: readonly PackedAlarm[],
   terms?: readonly string[],
   /** Absent in rows of preview 3. */
-  crashes?: readonly (readonly [key: string, record: CrashRecord])[] | undefined,
-  hasAutomaticReplies?: true,
+  crashes?: readonly (readonly [key: string, record: CrashRecord])[],
 ]
 
 type PackedCollections = readonly [
@@ -214,10 +211,9 @@ function packPlainAlarms(alarms: readonly Alarm[], codec: EntityCodec): PlainAla
   })
 }
 
-function packExtension({ collections, alarms, terms, crashes, hasAutomaticReplies }: SavedRow): Extension | null {
+function packExtension({ collections, alarms, terms, crashes }: SavedRow): Extension | null {
   const extended = alarms.filter((alarm) => !isInline(alarm)).map(packAlarm)
   const packed = collections === null ? undefined : packCollections(collections)
-  if (hasAutomaticReplies) return [packed, extended, terms, crashes === null ? undefined : [...crashes], true]
   if (crashes !== null) return [packed, extended, terms, [...crashes]]
   return packed === undefined && extended.length + terms.length === 0 ? null : [packed, extended, terms]
 }
@@ -237,7 +233,7 @@ export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, cod
   const packed = value === null ? NO_ROW : (codec.decode(value) as PackedRow)
   const [_version, state, records, alarms, stateVersion, lastEvent, keptEvents, declared, garbage, deleted] = packed
   const [_sideVersion, sideRecords = NONE, sideGarbage] = side === null ? [] : (codec.decode(side) as PackedSide)
-  const [collections, extended = NONE, terms = NONE, crashes, hasAutomaticReplies = false] = extensionOf(alarms)
+  const [collections, extended = NONE, terms = NONE, crashes] = extensionOf(alarms)
   const { sessions, marks, stashed } = unpackRecords([...records, ...sideRecords])
   return {
     state: state?.slice() ?? null,
@@ -254,7 +250,6 @@ export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, cod
     garbage: (sideGarbage ?? garbage ?? NONE).map(unpackRange),
     collections: collections === undefined ? null : unpackCollections(collections),
     crashes: crashes === undefined ? null : new Map(crashes),
-    hasAutomaticReplies,
   }
 }
 

@@ -18,6 +18,7 @@ import { followersOf, presenceOf } from '../activation/audience.ts'
 import { Delivery } from '../activation/delivery.ts'
 import { arriveCall, callOf } from '../activation/outbox-call.ts'
 import { Request } from '../activation/request.ts'
+import { freeIdsIfTakenBack } from '../activation/taken-back.ts'
 import type { Entity } from '../api/entity.ts'
 import { entityActor, supervisionOf } from '../context/entity-actor.ts'
 import {
@@ -39,6 +40,7 @@ import {
   type Region,
   regionProtocol,
   type SurvivalReport,
+  type ThrowReport,
   unpackOutboxQuery,
   unpackProbe,
   unpackProgramQuery,
@@ -182,6 +184,7 @@ export class RegionNode {
       $indexed: answered((query, origin) => this.#indexed(query, origin)),
       $discard: answered((filter, origin) => this.#discard(filter, origin)),
       $deadLetter: answered((action, origin) => this.#actOnLetter(action, origin)),
+      $threw: answered((report, origin) => this.#takeThrowReport(report, origin)),
       $stage: (slice) => this.#staged.add(slice),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
@@ -334,6 +337,12 @@ export class RegionNode {
       (isDone) => origin.settle(isDone),
       (error) => origin.fail(error, 'refused'),
     )
+  }
+
+  #takeThrowReport(report: ThrowReport, origin: Origin): void {
+    const activation = this.#entitiesFor(report)?.activationOf(report.key)
+    if (activation === undefined) origin.settle(false)
+    else void freeIdsIfTakenBack(activation, report.ids).then(() => origin.settle(true))
   }
 
   #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {

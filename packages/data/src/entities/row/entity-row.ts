@@ -55,8 +55,6 @@ export class EntityRow {
   inbox: Inbox | null = null
   /** Only the `CrashGuard` changes them. */
   crashes: Map<string, CrashRecord> | null = null
-  /** Whether replies were saved under automatic ids, which `ctx.forget` then erases. */
-  hasAutomaticReplies = false
   /** The side row of an earlier version, encoded, until the next write deletes it; null if there is none. */
   side: Uint8Array | null
   #indexed: readonly number[] = NONE
@@ -79,7 +77,6 @@ export class EntityRow {
     this.declared = saved.declared
     this.deleted = saved.deleted
     this.terms = saved.terms
-    this.hasAutomaticReplies = saved.hasAutomaticReplies
     if (saved.lastEvent > 0 || saved.garbage.length > 0)
       this.log = new EventLog(saved.lastEvent, saved.keptEvents, saved.garbage)
     if (saved.collections !== null) this.collections = new Collections(saved.collections)
@@ -215,7 +212,6 @@ export class EntityRow {
       garbage: log?.garbage ?? NONE,
       collections: this.collections?.saved ?? null,
       crashes: crashes !== null && crashes.size > 0 ? crashes : null,
-      hasAutomaticReplies: this.hasAutomaticReplies,
     }
   }
 

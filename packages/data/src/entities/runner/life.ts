@@ -269,7 +269,12 @@ export class Life {
       if (message?.origin?.remainingMs() === 0) this.#countExpired()
       this.#finish(result, isShared, role)
     }
-    return promise.then(finish).catch((error) => this.#abort(error, origin))
+    const run = this.#handlerRun
+    const abort = (error: unknown): Promise<never> => {
+      const reported = this.isOver ? null : run?.threw()
+      return reported?.then(() => this.#abort(error, origin)) ?? this.#abort(error, origin)
+    }
+    return promise.then(finish).catch(abort)
   }
 
   /** Counts an ask that has run out of time inside its handler. Workflows and queues have no `maxInFlight` to recommend. */

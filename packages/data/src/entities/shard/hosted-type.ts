@@ -9,6 +9,7 @@ import type { Shards } from '../../shards/shards.ts'
 import type { Entity } from '../api/entity.ts'
 import type { EntityTypes } from '../api/types.ts'
 import type { EntityCodec } from '../format/codec.ts'
+import { gateOf } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
 import { OwnLoad } from './own-load.ts'
 
@@ -45,6 +46,7 @@ export class HostedType {
   storage = ''
   /** False once the node is stopping. */
   startsJobs = true
+  hasSeenAutomaticId = false
   /** See `HandlerDrain`. */
   hasSlowHandlers = false
   /** The messages whose handlers have awaited something, or have deferred or forwarded their reply. Queries are left out. */
@@ -83,6 +85,12 @@ export class HostedType {
   /** Workflows and queues run the user's code in jobs, and their own handlers may run again. */
   get runsUsersHandlers(): boolean {
     return this.definition.calls === undefined
+  }
+
+  /** Whether the typed HTTP client, or a handler, may have asked its entities. Workflows and queues save no data in such replies. */
+  get mayHaveAutomaticReplies(): boolean {
+    if (!this.runsUsersHandlers) return false
+    return this.hasSeenAutomaticId || this.carrier.access.rulesFor(gateOf(this.name).id) !== null
   }
 
   get isStopping(): boolean {

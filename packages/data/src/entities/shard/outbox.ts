@@ -187,11 +187,20 @@ export class Outbox {
     }
   }
 
-  #sourceOf({ sender, stamp }: OutboxEntry): Source {
+  #sourceOf({ sender, stamp, message }: OutboxEntry): Source {
     const { type, spans, fence } = this.#shard
     const position = positionOf(sender)
     const { from, to } = spans.find((span) => isIn(span, position)) as Span
-    return { type: type.name, storage: type.storage, from, to, key: sender, stamp, isInherited: stamp.fence !== fence }
+    return {
+      type: type.name,
+      storage: type.storage,
+      from,
+      to,
+      key: sender,
+      stamp,
+      isInherited: stamp.fence !== fence,
+      identity: message.identity,
+    }
   }
 
   #listenerOf(entry: OutboxEntry): DeliveryListener {

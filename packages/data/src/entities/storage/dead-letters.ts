@@ -55,7 +55,7 @@ export class DeadLetterStore {
   /** It leaves out the later ones, so that a loop which retries each does not meet them again. */
   async *all(): AsyncGenerator<EntityDeadLetter, void, undefined> {
     const { codec, clock, name: ownType } = this.#type
-    const untilMs = Math.ceil(clock.wall())
+    const untilMs = Math.ceil(clock.latestWall())
     for await (const [row, { value }] of this.#saved.rows(DEAD_LETTERS, SIDE_ROWS)) {
       const { work, reason, error, atMs } = decodeLetter(value)
       if (atMs > untilMs) continue

@@ -53,6 +53,8 @@ function mustSave(receipt: Receipt | null, result: Result, isQuery: boolean): bo
   if (receipt === null) return false
   switch (receipt.kind) {
     case 'request':
+      // A deferred reply or a forward has left the row of its id without an outcome.
+      if (receipt.id?.isDerived === true && receipt.id.isStored) return result !== 'stashed'
       // Each read of the typed HTTP client, or of another entity's handler, has such an id.
       if (receipt.id?.isDerived === true || (isQuery && receipt.id?.isAutomatic === true)) return result === 'forwarded'
       return result === 'forwarded' || (receipt.id !== null && result !== 'stashed')
@@ -106,9 +108,7 @@ export function recordResults(row: EntityRow, turn: Turn, write: Write | null, l
     }
     if (receipt?.kind !== 'request') continue
     recordRequest(row, receipt, result, write !== null, latestWallMs)
-    if (write === null) continue
-    recordId(write, receipt, result, latestWallMs)
-    row.hasAutomaticReplies ||= receipt.id?.isAutomatic === true
+    if (write !== null) recordId(write, receipt, result, latestWallMs)
   }
   if (write !== null) row.requests?.persistDeferred()
 }

@@ -26,7 +26,9 @@ export function withChanges(alarms: readonly Alarm[], changes: Turn['alarms']): 
 /** @returns null if there is none */
 export function nextOccurrence(alarm: Alarm, wallMs: number): Alarm | null {
   const atMs = alarm.repetition === null ? null : nextTime(alarm.repetition, Math.max(wallMs, alarm.atMs))
-  return atMs === null ? null : { ...alarm, atMs, failures: 0, isRunning: false }
+  if (atMs === null) return null
+  const mark = alarm.mark && `${alarm.mark.split('@')[0]}@${atMs}`
+  return { ...alarm, atMs, mark, failures: 0, isRunning: false }
 }
 
 /**
