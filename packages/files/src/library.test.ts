@@ -120,6 +120,15 @@ test('the stream of a refused write may fail without ending the process', async 
   t.notThrows(() => stream.emit('error', new Error('no such file')))
 })
 
+test('a moved folder replaces another only with recursive', async (t) => {
+  const files = await alone(t)
+  for (const path of ['up/new', 'photos/old']) await files.write(path, 'x')
+  await t.throwsAsync(files.move('up/', 'photos/', { overwrite: true }), { message: /is a folder/ })
+  t.like(await files.stat('photos/old'), { sizeBytes: 1 })
+  await files.move('up/', 'photos/', { overwrite: true, recursive: true })
+  t.like(await all(files.list('photos')), [{ path: 'photos/new' }])
+})
+
 test('a moved file leaves the folder of the same name alone', async (t) => {
   const files = await alone(t)
   await files.write('a/b', 'kept')

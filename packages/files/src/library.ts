@@ -17,8 +17,12 @@ export interface Files {
   stat(path: string): Promise<FileInfo>
   /** Yields the folders and then the files in a folder, each in the order of their names. Default: the root. */
   list(folder?: string): AsyncIterable<FileInfo | FolderInfo>
-  /** Renames a file or a folder atomically. It replaces the target only with `overwrite`. */
-  move(from: string, to: string, options?: { readonly overwrite?: boolean }): Promise<void>
+  /** Renames a file or a folder atomically. It replaces the target only with `overwrite`, and a folder only with `recursive` too. */
+  move(
+    from: string,
+    to: string,
+    options?: { readonly overwrite?: boolean; readonly recursive?: boolean },
+  ): Promise<void>
   /** Deletes a file or a folder atomically. A folder with entries needs `recursive`. */
   delete(path: string, options: DeleteOptions): Promise<void>
   delete(path: string): Promise<void>
@@ -117,8 +121,12 @@ export function filesOf(files: FileSystem): Files {
       } while (after !== undefined)
     },
     async move(from, to, options = {}) {
-      checkOptions('files.move', options, { overwrite: is.boolean })
-      await files.move(nameOf(from), nameOf(to), { overwrite: options.overwrite ?? false, keepsOtherKind: true })
+      checkOptions('files.move', options, { overwrite: is.boolean, recursive: is.boolean })
+      const { overwrite = false, recursive = false } = options
+      await files.move(nameOf(from), nameOf(to), {
+        overwrite: overwrite && (recursive || 'file'),
+        keepsOtherKind: true,
+      })
     },
     async delete(path: string, options?: DeleteOptions) {
       // As the callback of `map`, it gets an index.

@@ -114,7 +114,7 @@ export async function perform(node: SimulatedNode, request: Request): Promise<st
       return versionOf(Buffer.concat(chunks))
     }
     if (f === 'write') await files.write(path, streamOf(node, request))
-    else if (f === 'move') await files.move(path, pathOf(key, 1 - side, isFolder), { overwrite: true })
+    else if (f === 'move') await files.move(path, pathOf(key, 1 - side, isFolder), { overwrite: true, recursive: true })
     else await files.delete(path, { recursive: true })
     return 'done'
   } catch (error) {

@@ -555,7 +555,13 @@ slowTest('an overwriting COPY or MOVE ends the locks of deleted children (RFC 49
     const own = (await ask('LOCK', to, { Depth: 0 }, LOCKINFO)).headers['lock-token']
 
     t.is(
-      (await ask(method, '/over/from/', { Destination: to, If: `<${to}a> (${child}) <${to}> (${own})` })).status,
+      (
+        await ask(method, '/over/from/', {
+          Destination: to,
+          Overwrite: 'T',
+          If: `<${to}a> (${child}) <${to}> (${own})`,
+        })
+      ).status,
       204,
     )
     t.is((await ask('PUT', `${to}a`, {}, 'x')).status, 200)

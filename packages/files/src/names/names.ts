@@ -469,7 +469,7 @@ function notEmpty(name: string): FileSystemError {
 
 export function folderInTheWay(name: string): FileSystemError {
   const advice =
-    'Name a path inside the folder. To replace it with all its contents, delete it first, or send Overwrite: T.'
+    'Name a path inside the folder. To replace it with all its contents, delete it first, pass recursive, or send Overwrite: T.'
   return new FileSystemError('PRECONDITION_FAILED', `the destination ${shown(name)} is a folder`, advice)
 }
 
