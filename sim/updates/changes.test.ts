@@ -166,7 +166,7 @@ const ROWS = {
     t.is(await call((ask) => ask('add')), 3)
   },
 
-  async 'a new, removed or renamed index'(t) {
+  async 'a new, changed or removed index'(t) {
     const { deploy, call } = await start(
       thing(
         (ctx) => {
