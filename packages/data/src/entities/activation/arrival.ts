@@ -7,7 +7,7 @@ import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { type Mode, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { areDifferent, isDerived, RequestId } from '../format/request-ids.ts'
-import { Turn } from '../turn/turn.ts'
+import { isFailure, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { answerNow, answerWhenSaved, startCommit } from './commit.ts'
 import type { Inbound } from './inbound.ts'
@@ -57,12 +57,19 @@ function arriveWithId(request: Request, id: string): void {
       if (first !== null && !request.hasOutcome) {
         // An entry of 0.5.0 has no digest, and may have a passing failure.
         if (requestId.isDerived && first.digest !== undefined) renew(request.activation, requestId)
-        answerWhenSaved(request, reuseOf(first, request.name, requestId) ?? first.outcome ?? notKept())
+        answerWhenSaved(request, reuseOf(first, request.name, requestId) ?? repeated(first.outcome))
       }
       runner.resume()
     },
   })
   request.enqueue()
+}
+
+/** A stored `unknown` is final. With a reason such as `stopped`, a client would resend its request until the timeout. */
+function repeated(outcome: Outcome | null): Outcome {
+  if (outcome === null) return notKept()
+  const isUnknown = isFailure(outcome) && outcome.outcome === 'unknown'
+  return isUnknown ? { ...outcome, reason: notKept().reason } : outcome
 }
 
 /** A handler that keeps failing may repeat its ask for days. */

@@ -20,6 +20,21 @@ export function survey(value: unknown, known: readonly object[] = []): Survey {
   return new Surveyor(value, known)
 }
 
+/**
+ * Whether an object has only fields that the codec restores, and none is an object. Most states are flat, and this check takes a tenth of
+ * the time of a survey: see `npm run bench -- entities --only=saved`. It does not notice a getter.
+ */
+export function isFlat(object: Readonly<Record<string, unknown>>): boolean {
+  if (Object.getPrototypeOf(object) !== Object.prototype) return false
+  for (const key in object) {
+    const field = object[key]
+    const isPrimitive =
+      field === null || (typeof field !== 'object' && typeof field !== 'function' && typeof field !== 'symbol')
+    if (!isPrimitive || Object.is(field, -0)) return false
+  }
+  return Object.getOwnPropertySymbols(object).length === 0
+}
+
 class Surveyor implements Survey {
   isTree = true
   /** The first `#count` are those found so far. It starts as a copy of the known ones, so that it seldom grows. */

@@ -74,7 +74,8 @@ export function hasPatches(bytes: Uint8Array): boolean {
 
 /** A deep copy with the same shared objects. @throws {NotSerializableError} */
 export function copyOfValue<T>(value: T): T {
-  survey(value)
+  const { isTree, objects } = survey(value)
+  if (isTree && objects.length === 1 && kindOf(value) === OBJECT) return { ...value }
   const refs: object[] = []
   return valueOfTokens(tokensOf(value, keeping(refs)), refs) as T
 }

@@ -3,7 +3,7 @@ import { checkOptions, is, NewerFormatError, toError } from '@troupe/core/intern
 import { kindOf, LEAF, OBJECT, setField } from '@troupe/strategies/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { StateOptions } from '../api/entity.ts'
-import { survey } from '../format/storable.ts'
+import { isFlat, survey } from '../format/storable.ts'
 import { copyOfValue, decodeValue, encodeValue } from '../format/stored-values.ts'
 import { areEqual } from '../format/values.ts'
 import { areSameTerms, termsOf } from '../row/indexes.ts'
@@ -178,6 +178,10 @@ export class EntityState {
   #encode({ row, type }: Activation): Uint8Array {
     return encoded(row, 'the state', () => {
       if (type.wrapsValues) return encodeValue(type, this.value)
+      if (this.#objects === NONE && isFlat(this.value)) {
+        const bytes = type.codec.viewStored(this.value)
+        if (bytes.length < LARGE_BYTES) return bytes
+      }
       const surveyed = survey(this.value, this.#objects)
       const bytes = encodeValue(type, this.value, surveyed)
       this.#objects = bytes.length < LARGE_BYTES ? NONE : surveyed.objects
