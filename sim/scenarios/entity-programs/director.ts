@@ -200,10 +200,13 @@ export class Director {
     const listings: Promise<void>[] = []
     await this.#world.sleep(1_000)
     for (const [node, name] of this.#names.entries()) {
-      await this.#fault({ op: 'update', node, n: 50 })
-      await this.#world.sleep(1_000)
-      const updated = this.#cluster.nodes.get(name)
-      if (updated === undefined || !has(this.#journal.program, 'new indexes')) continue
+      // A node that is down at that moment misses its update.
+      do {
+        await this.#fault({ op: 'update', node, n: 50 })
+        await this.#world.sleep(1_000)
+      } while (this.#cluster.nodes.get(name)?.version !== '2')
+      const updated = this.#cluster.nodes.get(name)!
+      if (!has(this.#journal.program, 'new indexes')) continue
       for (const type of updated.outside(joinedOf).get(updated)?.keys() ?? [])
         for (const index of ['added', 'changed'])
           for (const parity of [0, 1]) listings.push(this.#list(updated, type, parity, index))
