@@ -13,6 +13,9 @@ const sharedOf = (): Shared => ({ shipped: new Set<string>() }) as Shared
 const PATIENT = { timeoutMs: 60_000 } as const
 /** Longer than all steps and sleeps of a function take. */
 const SETTLE_MS = 5_000
+/** A step that still runs at this many crashes is a suspect, and new steps wait while it proves itself: see docs/poison.md. */
+const SUSPECT_CRASHES = 3
+const PROOF_MS = 130_000
 
 export function openScripted(node: SimulatedNode, system: ActorSystem, idleMs: number): void {
   const shared = node.outside(sharedOf)
@@ -30,6 +33,7 @@ export async function compareWithTwin(cluster: SimulatedCluster): Promise<void> 
   shared.statements = statements
   const twin = new Twin(statements)
   const text = statements.map((statement) => JSON.stringify(statement))
+  let crashes = 0
   const run = (): ReturnType<Shared['runs']['get']> => shared.runs.get('r')
   const start = (seed: number): Promise<boolean> =>
     shared.runs.start('r', { next: 0, seen: [richValue(seed, true)] }, PATIENT)
@@ -46,6 +50,8 @@ export async function compareWithTwin(cluster: SimulatedCluster): Promise<void> 
     else world.crash(node!.name)
     await world.boot(node!.name)
     await run().status(PATIENT)
+    if (op === 'crash') crashes++
+    if (crashes >= SUSPECT_CRASHES && statements.some((one) => one.op === 'hang')) await world.sleep(PROOF_MS)
   }
 
   async function perform(line: Line): Promise<void> {
