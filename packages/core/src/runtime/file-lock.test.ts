@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import test from 'ava'
-import { lockFile } from './file-lock.ts'
+import { lockFile, unlockFile } from './file-lock.ts'
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 const withCommand = spawnSync('flock', ['--version']).error === undefined ? onLinux : test.skip
@@ -75,5 +75,16 @@ test('a lock excludes another thread, and outlasts its attempt', async (t) => {
   const [[owner]] = await Promise.all([once(thread, 'message'), once(thread, 'exit')])
   t.regex(owner, new RegExp(`^process ${process.pid} on `))
   t.is((await holder(t, path, NO_PROGRAMS)).said, owner)
-  await lock.close()
+  await unlockFile(lock)
+})
+
+onLinux('a lock that was given up is free, although a child process has a copy of the open file', async (t) => {
+  const path = newPath(t)
+  const lock = await lockFile(path)
+  const child = spawn('cat', { stdio: ['pipe', 'ignore', 'ignore', lock.fd] })
+  t.teardown(() => child.kill())
+
+  await unlockFile(lock)
+
+  t.is((await holder(t, path, NO_PROGRAMS)).said, 'locked')
 })

@@ -7,11 +7,14 @@ import { getSystemErrorName } from 'node:util'
 import { toError } from '../errors.ts'
 import { fileMode } from './private-files.ts'
 
-/** Takes an exclusive lock without waiting. @returns false if another open file has it */
-type Flock = (descriptor: number) => boolean | Promise<boolean>
+/** Takes an exclusive lock without waiting, or gives it up. @returns false if another open file has it */
+type Flock = (descriptor: number, action: keyof typeof OPERATIONS) => boolean | Promise<boolean>
 
 const LOCK_EX = 2
 const LOCK_NB = 4
+const LOCK_UN = 8
+/** By the options of the command flock(1). */
+const OPERATIONS = { '-n': LOCK_EX | LOCK_NB, '-u': LOCK_UN }
 
 /**
  * Opens a file only if nobody else has it open in this way. Node passes the flags on but does not name these: `O_EXLOCK` of
@@ -42,7 +45,7 @@ export async function lockFile(path: string): Promise<FileHandle | string> {
   try {
     if (EXCLUSIVE === 0) {
       flock ??= flockOfLibrary() ?? flockOfCommand
-      if (!(await flock(handle.fd))) {
+      if (!(await flock(handle.fd, '-n'))) {
         await handle.close()
         return ownerIn(path)
       }
@@ -55,6 +58,13 @@ export async function lockFile(path: string): Promise<FileHandle | string> {
     await handle.close()
     throw error
   }
+}
+
+/** Closing alone would leave the lock with a child process that another thread is just starting, which has a copy of the open file. */
+export async function unlockFile(handle: FileHandle): Promise<void> {
+  // If this fails, closing ends the lock a moment later.
+  await Promise.try(() => flock?.(handle.fd, '-u')).catch(() => {})
+  await handle.close()
 }
 
 function exclusiveFlags(): number {
@@ -76,8 +86,8 @@ function flockOfLibrary(): Flock | null {
       __errno_location: { return: 'pointer' },
     })
     const errnoAddress = functions.__errno_location()
-    return (descriptor) => {
-      if (functions.flock(descriptor, LOCK_EX | LOCK_NB) === 0) return true
+    return (descriptor, action) => {
+      if (functions.flock(descriptor, OPERATIONS[action]) === 0) return true
       const errno = ffi.getInt32(errnoAddress)
       if (errno === host.errno.EWOULDBLOCK) return false
       throw refused(getSystemErrorName(-errno))
@@ -103,11 +113,11 @@ function withoutWarnings<T>(load: () => T): T {
  *
  * @see flock(2): "Locks created by flock() are associated with an open file description"
  */
-async function flockOfCommand(descriptor: number): Promise<boolean> {
+async function flockOfCommand(descriptor: number, action: keyof typeof OPERATIONS): Promise<boolean> {
   let said = ''
   let status: unknown
   try {
-    const command = spawn('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] })
+    const command = spawn('flock', [action, '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] })
     command.stderr!.on('data', (bytes: Buffer) => (said += bytes.toString()))
     ;[status] = await once(command, 'close')
   } catch (cause) {

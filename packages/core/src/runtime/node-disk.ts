@@ -19,7 +19,7 @@ import {
   type OpenOptions,
   Serial,
 } from './disk.ts'
-import { lockFile } from './file-lock.ts'
+import { lockFile, unlockFile } from './file-lock.ts'
 import { fileMode, folderMode, makeFolderPrivate, makePrivate } from './private-files.ts'
 
 /**
@@ -153,7 +153,7 @@ class NodeDisk implements Disk {
     let released: Promise<void> | null = null
     const release = (): Promise<void> => {
       handOvers.delete(path)
-      return locked.close()
+      return unlockFile(locked)
     }
     const isInPlace = (): Promise<boolean> =>
       attempt('check', name, async () => (await locked.stat()).ino === (await stat(path).catch(nullIfMissing))?.ino)
