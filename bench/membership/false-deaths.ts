@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../packages/core/src/runtime/random.ts'
+import { SeededRandom } from '../../packages/core/src/host/random.ts'
 import { GossipLoop } from '../../packages/core/src/testing/gossip-loop.ts'
 
 /** Number of events about healthy members on a bad network. */

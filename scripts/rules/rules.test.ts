@@ -110,7 +110,9 @@ for (const name of ['core', 'strategies', 'transport-memory', 'transport-ws'])
 
 test('test files that also run on pages take createSystem from testing/world.ts', (t) => {
   const read = (file: string): string => readFileSync(join(root, 'packages/core/src', file), 'utf8')
-  const files = [...read('client/client.test.ts').matchAll(/^import '\.\.\/(.+\.test\.ts)'/gm)].map(([, file]) => file!)
+  const files = [...read('browser/client.test.ts').matchAll(/^import '\.\.\/(.+\.test\.ts)'/gm)].map(
+    ([, file]) => file!,
+  )
   const ofNodes = /^import \{[^}]*\bcreateSystem\b[^}]*\} from '(?![^']*\/testing\/world\.ts')/m
 
   t.true(files.length > 0)
@@ -155,8 +157,8 @@ test('each suite has a file that imports it, and no test file is in two suites',
 test('a test file leaves its suite by a mark in its first line', (t) => {
   const files = suites.flatMap(filesOf)
 
-  t.true(files.includes('packages/core/src/actor/actor.test.ts'))
-  t.false(files.includes('packages/core/src/client/client.test.ts'))
+  t.true(files.includes('packages/core/src/kernel/actor/actor.test.ts'))
+  t.false(files.includes('packages/core/src/browser/client.test.ts'))
   t.false(files.includes('packages/core/src/threads/threads.test.ts'))
 })
 
@@ -306,12 +308,12 @@ test('in packages/data an import from a higher floor, or from a neighbour on the
 test('in packages/core an import from a higher floor is reported, also of a type, and by a file at the top', (t) => {
   const upward = (path: string, text: string): string => cycles([sample(`packages/core/src/${path}`, text)]).join()
 
-  t.is(upward('system/a.ts', "import { b } from '../remoting/b.ts'\nimport { c } from '../errors.ts'"), '')
-  t.regex(upward('remoting/a.ts', "import type { B } from '../system/b.ts'"), /not on a lower floor/)
-  t.regex(upward('errors.ts', "import type { B } from './actor/b.ts'"), /not on a lower floor/)
+  t.is(upward('system/a.ts', "import { b } from '../kernel/b.ts'\nimport { c } from '../host/errors.ts'"), '')
+  t.regex(upward('kernel/a.ts', "import type { B } from '../network/b.ts'"), /not on a lower floor/)
+  t.regex(upward('system-options.ts', "import type { B } from './threads/b.ts'"), /not on a lower floor/)
   t.regex(upward('cluster/a.ts', "import { b } from '../create-system.ts'"), /not on a lower floor/)
-  t.regex(upward('actor/a.ts', "import { b } from '../index.ts'"), /not on a lower floor/)
-  t.regex(upward('actor/a.ts', "import { b } from '../testing/b.ts'"), /not on a lower floor/)
+  t.regex(upward('kernel/a.ts', "import { b } from '../index.ts'"), /not on a lower floor/)
+  t.regex(upward('kernel/a.ts', "import { b } from '../testing/b.ts'"), /not on a lower floor/)
 })
 
 test('in packages/data a folder without a floor is reported', (t) => {
@@ -353,19 +355,19 @@ const ambientSamples = [
 ]
 for (const text of ambientSamples) {
   test(`ambient time, chance or I/O is reported: ${text}`, (t) => {
-    t.is(ambient([sample('packages/core/src/actor/a.ts', `\n${text}`)]).length, 1)
+    t.is(ambient([sample('packages/core/src/kernel/actor/a.ts', `\n${text}`)]).length, 1)
     t.regex(
-      ambient([sample('packages/core/src/actor/a.ts', `\n${text}`)])[0]!,
-      /^packages\/core\/src\/actor\/a\.ts:2: .+; .+/,
+      ambient([sample('packages/core/src/kernel/actor/a.ts', `\n${text}`)])[0]!,
+      /^packages\/core\/src\/kernel\/actor\/a\.ts:2: .+; .+/,
     )
-    clean(t, ambient([sample('packages/core/src/runtime/a.ts', text), sample('packages/core/src/a.test.ts', text)]))
+    clean(t, ambient([sample('packages/core/src/host/a.ts', text), sample('packages/core/src/a.test.ts', text)]))
   })
 }
 
 test('the same names are not reported where they read nothing ambient', (t) => {
   const text = `clock.setTimeout(f)\nif (a instanceof Date) b.performance = a.Date\nlet c: Date\nthis.#crypto.x()`
 
-  clean(t, ambient([sample('packages/core/src/actor/a.ts', text)]))
+  clean(t, ambient([sample('packages/core/src/kernel/actor/a.ts', text)]))
 })
 
 test('a second user of cbor-x is reported, and ws outside its transport', (t) => {
@@ -405,17 +407,17 @@ test('a module of Node outside the entries of core for Node is reported, and an 
   clean(
     t,
     wrapped([
-      sample('packages/core/src/runtime/node-disk.ts', files),
-      sample('packages/core/src/node-disk.ts', `export { nodeDisk } from './runtime/node-disk.ts'`),
-      sample('packages/core/src/runtime/node-disk.test.ts', `${files}\nimport { nodeDisk } from './node-disk.ts'`),
+      sample('packages/core/src/host/node-disk.ts', files),
+      sample('packages/core/src/node-disk.ts', `export { nodeDisk } from './host/node-disk.ts'`),
+      sample('packages/core/src/host/node-disk.test.ts', `${files}\nimport { nodeDisk } from './node-disk.ts'`),
     ]),
   )
-  clean(t, wrapped([sample('packages/core/src/node-cluster/dns.ts', `import { lookup } from 'node:dns'`)]))
-  clean(t, wrapped([sample('packages/core/src/node-cluster/a.ts', `import { b } from '../runtime/node-disk.ts'`)]))
-  t.is(wrapped([sample('packages/core/src/index.ts', `export { dnsSeeds } from './node-cluster/dns.ts'`)]).length, 1)
-  t.is(wrapped([sample('packages/core/src/runtime/host.ts', files)]).length, 1)
+  clean(t, wrapped([sample('packages/core/src/cluster/node/dns.ts', `import { lookup } from 'node:dns'`)]))
+  clean(t, wrapped([sample('packages/core/src/cluster/node/a.ts', `import { b } from '../../host/node-disk.ts'`)]))
+  t.is(wrapped([sample('packages/core/src/index.ts', `export { dnsSeeds } from './cluster/node/dns.ts'`)]).length, 1)
+  t.is(wrapped([sample('packages/core/src/host/host.ts', files)]).length, 1)
   t.is(wrapped([sample('packages/core/src/index.ts', `export { nodeDisk } from './node-disk.ts'`)]).length, 1)
-  t.is(wrapped([sample('packages/core/src/runtime/host.ts', `import { nodeDisk } from './node-disk.ts'`)]).length, 1)
+  t.is(wrapped([sample('packages/core/src/host/host.ts', `import { nodeDisk } from './node-disk.ts'`)]).length, 1)
 })
 
 const [ignore, expected] = ['ignore', 'expect-error'].map((word) => `// @ts-${word}\na = 1`)

@@ -18,8 +18,8 @@ const SIMULATOR: ReadonlySet<string> = new Set([
 
 /** Sources that share a file with other nodes by its path: a disk of the runtime belongs to one node alone. */
 const NODE_FILES: ReadonlySet<string> = new Set([
-  'packages/core/src/node-cluster/file-lease.ts',
-  'packages/core/src/node-cluster/seeds.ts',
+  'packages/core/src/cluster/node/file-lease.ts',
+  'packages/core/src/cluster/node/seeds.ts',
 ])
 
 /** Entry points that tie a strategy to a real engine: they may do I/O, and import their engine and Node. */
@@ -146,18 +146,15 @@ type Floors = readonly (readonly string[])[]
  */
 const FLOORS: Readonly<Record<string, Floors>> = {
   [CORE]: [
-    ['brand.ts', 'bind-on-access.ts'],
-    ['errors.ts'],
-    ['options.ts'],
-    ['runtime'],
-    ['mailbox', 'supervision', 'transport'],
-    ['actor'],
+    ['host'],
+    ['kernel'],
     ['codec'],
-    ['remoting'],
+    ['network'],
     ['system'],
     ['cluster'],
-    ['system-options.ts', 'node-cluster'],
-    ['create-system.ts', 'client'],
+    ['operations'],
+    ['system-options.ts'],
+    ['create-system.ts', 'browser'],
     ['threads', 'rx', 'hooks'],
     ['.'],
   ],
@@ -307,7 +304,7 @@ const AMBIENT_MODULES: readonly (readonly [specifier: RegExp, wayOut: string])[]
 export function ambient(sources: readonly Source[]): string[] {
   const free = (path: string): boolean =>
     packageOf(path) === undefined ||
-    path.startsWith('packages/core/src/runtime/') ||
+    path.startsWith('packages/core/src/host/') ||
     path.startsWith('packages/transport-ws/') ||
     path.startsWith('packages/console/') ||
     path.startsWith('packages/cli/') ||
@@ -402,14 +399,15 @@ export function wrapped(sources: readonly Source[]): string[] {
 
 const CBOR_X = 'packages/core/src/codec/cbor.ts'
 const RX = 'packages/core/src/rx'
-const NODE_DISK = 'packages/core/src/runtime/node-disk.ts'
-const FILE_LOCK = 'packages/core/src/runtime/file-lock.ts'
+const NODE_DISK = 'packages/core/src/host/node-disk.ts'
+const FILE_LOCK = 'packages/core/src/host/file-lock.ts'
 /** Seeds and a lease of the host: what they ask is outside of any run, as a transport over sockets is. */
-const NODE_CLUSTER = 'packages/core/src/node-cluster'
+const NODE_CLUSTER = 'packages/core/src/cluster/node'
+const NODE_CLUSTER_ENTRY = 'packages/core/src/node-cluster.ts'
 const NODE_DISK_ENTRY = 'packages/core/src/node-disk.ts'
 
 function isNodeCluster(path: string): boolean {
-  return path === `${NODE_CLUSTER}.ts` || path.startsWith(`${NODE_CLUSTER}/`)
+  return path === NODE_CLUSTER_ENTRY || path.startsWith(`${NODE_CLUSTER}/`)
 }
 
 /** Worker threads, which only a runtime with `hasThreads` starts. */

@@ -1,4 +1,4 @@
-export type { ClientOptions, ClientSystem } from './client/create-system.ts'
-export { createSystem } from './client/create-system.ts'
-export type { Prover } from './client/greeting.ts'
-export { proofs } from './client/greeting.ts'
+export type { ClientOptions, ClientSystem } from './browser/create-system.ts'
+export { createSystem } from './browser/create-system.ts'
+export type { Prover } from './browser/greeting.ts'
+export { proofs } from './browser/greeting.ts'

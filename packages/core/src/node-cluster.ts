@@ -1,5 +1,5 @@
-export { type FileLeaseOptions, fileLease } from './node-cluster/file-lease.ts'
-export type { DnsResolver, SrvRecord } from './node-cluster/seeds.ts'
+export { type FileLeaseOptions, fileLease } from './cluster/node/file-lease.ts'
+export type { DnsResolver, SrvRecord } from './cluster/node/seeds.ts'
 export {
   type DnsSeedsOptions,
   dnsSeeds,
@@ -8,4 +8,4 @@ export {
   fileSeeds,
   type SrvSeedsOptions,
   srvSeeds,
-} from './node-cluster/seeds.ts'
+} from './cluster/node/seeds.ts'

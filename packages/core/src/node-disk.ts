@@ -1,1 +1,1 @@
-export { nodeDisk } from './runtime/node-disk.ts'
+export { nodeDisk } from './host/node-disk.ts'

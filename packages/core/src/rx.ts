@@ -7,6 +7,6 @@ export {
   type OutputValue,
   output,
   type Publisher,
-} from './actor/output.ts'
+} from './kernel/actor/output.ts'
 export { type IntoOptions, into, type ObserveOptions, observe, type Told, ValuesLostError } from './rx/observe.ts'
 export { events, peers, type SystemEventOf, systemScheduler, untilStopped } from './rx/system.ts'

@@ -1,5 +1,3 @@
-import { isSupervision } from './actor/actor.ts'
-import type { FieldLogger, LogSink } from './actor/logger.ts'
 import type { Discovery } from './cluster/discovery/discovery.ts'
 import {
   checkMembershipOptions,
@@ -8,22 +6,24 @@ import {
   majorityOfSeeds,
   type TableMembershipOptions,
 } from './cluster/membership/options.ts'
-import { describe, InvalidOptionError } from './errors.ts'
-import { checkOptions, defined, is, type OptionCheck, requireOptions } from './options.ts'
-import type { Admit } from './remoting/clients/admission.ts'
-import { type Exposure, type Rules, rulesOf } from './remoting/clients/exposure.ts'
-import type { ClientRate } from './remoting/clients/rate-limit.ts'
-import { MIN_SECRET_BYTES } from './remoting/handshake/proofs.ts'
-import { MIN_LIMIT_BYTES } from './remoting/wire/dialect.ts'
-import { MAX_MESSAGE_BYTES } from './remoting/wire/envelopes.ts'
-import { realRuntime } from './runtime/host.ts'
-import type { Runtime } from './runtime/runtime.ts'
-import { resumeAfterWork } from './supervision/strategies.ts'
-import type { Supervision } from './supervision/supervision.ts'
+import { describe, InvalidOptionError } from './host/errors.ts'
+import { realRuntime } from './host/host.ts'
+import { checkOptions, defined, is, type OptionCheck, requireOptions } from './host/options.ts'
+import type { Runtime } from './host/runtime.ts'
+import { isSupervision } from './kernel/actor/actor.ts'
+import type { FieldLogger, LogSink } from './kernel/actor/logger.ts'
+import { resumeAfterWork } from './kernel/supervision/strategies.ts'
+import type { Supervision } from './kernel/supervision/supervision.ts'
+import type { Admit } from './network/clients/admission.ts'
+import { type Exposure, type Rules, rulesOf } from './network/clients/exposure.ts'
+import type { ClientRate } from './network/clients/rate-limit.ts'
+import { MIN_SECRET_BYTES } from './network/handshake/proofs.ts'
+import { OpenListenerError } from './network/transport/link-errors.ts'
+import type { Transport } from './network/transport/transport.ts'
+import { MIN_LIMIT_BYTES } from './network/wire/dialect.ts'
+import { MAX_MESSAGE_BYTES } from './network/wire/envelopes.ts'
 import type { Interceptor } from './system/interceptor.ts'
 import type { MessagePassing } from './system/message-hooks.ts'
-import { OpenListenerError } from './transport/link-errors.ts'
-import type { Transport } from './transport/transport.ts'
 
 /** Options of {@link createSystem}. Only `name` is needed. */
 export interface CreateSystemOptions {

@@ -8,7 +8,7 @@ import { hasMark, isInScope, ROOT, testFilesIn } from './test-files.mjs'
 
 /** The folders of each suite, from `packages/`. A file belongs to the first suite that has one of its folders. */
 const FOLDERS = {
-  remoting: ['core/src/remoting', 'core/src/cluster', 'transport-memory/src'],
+  remoting: ['core/src/network', 'core/src/cluster', 'transport-memory/src'],
   core: ['core/src'],
   strategies: ['strategies/src'],
   testkit: ['testkit/src', 'cli/src/histories'],

@@ -31,8 +31,8 @@ import {
 import { into, type Output, observe, output, peers } from '@troupe/core/rx'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
-import { FrameTooLargeError, NotSerializableError } from '../errors.ts'
-import { DIALECT } from '../remoting/wire/dialect.ts'
+import { FrameTooLargeError, NotSerializableError } from '../host/errors.ts'
+import { DIALECT } from '../network/wire/dialect.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from '../testing/network/world.ts'
 import { memoryDeliveryLog } from './delivery/log.ts'
 

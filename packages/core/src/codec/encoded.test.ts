@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ReplyError } from '../errors.ts'
+import { ReplyError } from '../host/errors.ts'
 import { Cbor } from './cbor.ts'
 import { SharedPayload } from './encoded.ts'
 

@@ -1,4 +1,4 @@
-import { FrameTooLargeError } from '../errors.ts'
+import { FrameTooLargeError } from '../host/errors.ts'
 import type { Cbor, NoteRef, RefParts } from './cbor.ts'
 import { MAX_MESSAGE_BYTES } from './well-formed.ts'
 

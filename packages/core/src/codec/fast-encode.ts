@@ -1,5 +1,5 @@
-import { ActorRef } from '../actor/ref.ts'
-import { FrameTooLargeError } from '../errors.ts'
+import { FrameTooLargeError } from '../host/errors.ts'
+import { ActorRef } from '../kernel/actor/ref.ts'
 import { Block, type NodeBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import {

@@ -1,5 +1,5 @@
-import { ActorRef, type AnyRef } from '../actor/ref.ts'
-import { FrameTooLargeError, NotSerializableError, toError } from '../errors.ts'
+import { FrameTooLargeError, NotSerializableError, toError } from '../host/errors.ts'
+import { ActorRef, type AnyRef } from '../kernel/actor/ref.ts'
 import { describeHidden, hidesState, isOpaqueSubclass, nameOf } from './hidden-state.ts'
 import {
   BYTES_TAG,

@@ -1,7 +1,8 @@
 /** Tells the errors in values that a client must not read from those that the application has made as data. */
-import { AskError } from '../actor/ask/ask.ts'
-import { isReplied } from '../actor/ask/replied.ts'
-import { isInstance, TroupeError } from '../errors.ts'
+
+import { isInstance, TroupeError } from '../host/errors.ts'
+import { AskError } from '../kernel/ask/ask.ts'
+import { isReplied } from '../kernel/ask/replied.ts'
 import { errorOf, piecesOfError } from './forms.ts'
 
 /** Marks the copy of an internal error. The same in all copies of Troupe. */

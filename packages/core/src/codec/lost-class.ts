@@ -1,4 +1,4 @@
-import { ActorRef } from '../actor/ref.ts'
+import { ActorRef } from '../kernel/actor/ref.ts'
 import { temporalTypeOf } from './marks.ts'
 
 /** The name of a class whose instance in a value would be decoded as another kind of object; null if there is none. */

@@ -1,5 +1,5 @@
-import type { ActorRef, AnyRef } from '../actor/ref.ts'
-import { MalformedFrameError, toError } from '../errors.ts'
+import { MalformedFrameError, toError } from '../host/errors.ts'
+import type { ActorRef, AnyRef } from '../kernel/actor/ref.ts'
 import {
   arrayOf,
   BIG_TAG,

@@ -1,4 +1,4 @@
-import { MalformedFrameError, NotSerializableError } from '../errors.ts'
+import { MalformedFrameError, NotSerializableError } from '../host/errors.ts'
 import { isMarked } from './marks.ts'
 
 /** Maximum size of an encoded message, in bytes. */

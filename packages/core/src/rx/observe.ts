@@ -1,7 +1,11 @@
 import type { NextObserver, Observable, Subscriber } from 'rxjs'
-import { actor } from '../actor/actor.ts'
-import { AskError, type AskFailureReason } from '../actor/ask/ask.ts'
-import type { Context } from '../actor/context.ts'
+import type { ClientSystem } from '../browser/create-system.ts'
+import type { TerminationReason } from '../host/errors.ts'
+import { InvalidOptionError, SystemStoppedError, TroupeError, toError } from '../host/errors.ts'
+import { checkOptions, is } from '../host/options.ts'
+import type { Cancellable } from '../host/runtime.ts'
+import { actor } from '../kernel/actor/actor.ts'
+import type { Context } from '../kernel/actor/context.ts'
 import {
   type ActualPublisher,
   FORWARDED,
@@ -13,15 +17,11 @@ import {
   type OutputName,
   type OutputValue,
   type Total,
-} from '../actor/output.ts'
-import { type MessageName, type NameAccepting, type Protocol, protocol } from '../actor/protocol.ts'
-import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
-import type { Terminated } from '../actor/watcher.ts'
-import type { ClientSystem } from '../client/create-system.ts'
-import type { TerminationReason } from '../errors.ts'
-import { InvalidOptionError, SystemStoppedError, TroupeError, toError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
-import type { Cancellable } from '../runtime/runtime.ts'
+} from '../kernel/actor/output.ts'
+import { type MessageName, type NameAccepting, type Protocol, protocol } from '../kernel/actor/protocol.ts'
+import { ActorRef, type AnyRef, type Ref } from '../kernel/actor/ref.ts'
+import type { Terminated } from '../kernel/actor/watcher.ts'
+import { AskError, type AskFailureReason } from '../kernel/ask/ask.ts'
 import { checkSystem } from '../system/awaited.ts'
 import { SystemObservable, untilStopped } from './system.ts'
 

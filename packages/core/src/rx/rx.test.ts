@@ -19,6 +19,7 @@ import {
   timer,
   timestamp,
 } from 'rxjs'
+import { manualRuntime } from '../host/manual.ts'
 import {
   type ActorSystem,
   actor,
@@ -29,7 +30,6 @@ import {
   type Ref,
   type SystemEvent,
 } from '../index.ts'
-import { manualRuntime } from '../runtime/manual.ts'
 import {
   events,
   into,

@@ -1,5 +1,5 @@
 import type { NextObserver, Observable } from 'rxjs'
-import type { ClientSystem } from '../client/create-system.ts'
+import type { ClientSystem } from '../browser/create-system.ts'
 import { type ActorSystem, actor, type DeadLetter, type Peer, protocol, type Ref, type SystemEvent } from '../index.ts'
 import { events, into, type Output, type OutputName, observe, output, type Publisher, peers } from '../rx.ts'
 

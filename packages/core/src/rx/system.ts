@@ -9,11 +9,11 @@ import {
   Subscription,
   type TeardownLogic,
 } from 'rxjs'
-import type { Logger } from '../actor/logger.ts'
-import type { ClientSystem } from '../client/create-system.ts'
-import { toError } from '../errors.ts'
-import type { Peer } from '../remoting/peers/peer.ts'
-import type { Cancellable } from '../runtime/runtime.ts'
+import type { ClientSystem } from '../browser/create-system.ts'
+import { toError } from '../host/errors.ts'
+import type { Cancellable } from '../host/runtime.ts'
+import type { Logger } from '../kernel/actor/logger.ts'
+import type { Peer } from '../network/peers/peer.ts'
 import { checkSystem } from '../system/awaited.ts'
 import type { SystemEvent } from '../system/events.ts'
 

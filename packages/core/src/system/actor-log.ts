@@ -1,8 +1,8 @@
-import type { Context } from '../actor/context.ts'
-import type { LogLevel, LogSink } from '../actor/logger.ts'
-import { describe, read, textsOf } from '../errors.ts'
-import type { Clock } from '../runtime/runtime.ts'
-import type { SupervisionEvent } from '../supervision/supervision.ts'
+import { describe, read, textsOf } from '../host/errors.ts'
+import type { Clock } from '../host/runtime.ts'
+import type { Context } from '../kernel/actor/context.ts'
+import type { LogLevel, LogSink } from '../kernel/actor/logger.ts'
+import type { SupervisionEvent } from '../kernel/supervision/supervision.ts'
 
 /** At most so many different mistakes of one kind are logged: another node may send any number of wrong names. */
 const MAX_MISTAKES = 100

@@ -1,5 +1,5 @@
 /** The errors for a program that uses the promise of a system as the system. */
-import { InvalidOptionError } from '../errors.ts'
+import { InvalidOptionError } from '../host/errors.ts'
 
 /**
  * Checks the argument `system` of a public function. The systems of nodes and pages pass, and so do stand-ins of tests.

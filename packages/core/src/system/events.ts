@@ -1,6 +1,6 @@
-import type { CellEvent } from '../actor/cell/cell-host.ts'
-import type { DeadLetter } from '../actor/dead-letter.ts'
-import type { PeerEvent } from '../remoting/peers/peer.ts'
+import type { DeadLetter } from '../kernel/actor/dead-letter.ts'
+import type { CellEvent } from '../kernel/cell/cell-host.ts'
+import type { PeerEvent } from '../network/peers/peer.ts'
 import type { MemberEvent } from './members.ts'
 import type { StopTaskFailed } from './stop-phases.ts'
 

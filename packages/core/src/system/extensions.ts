@@ -1,4 +1,4 @@
-import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
+import { InvalidOptionError, SystemStoppedError } from '../host/errors.ts'
 import type { ActorSystem, Extension } from './actor-system.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import { consoleSink } from '../actor/logger.ts'
 import { actor, alwaysResume, createSystem, protocol } from '../index.ts'
+import { consoleSink } from '../kernel/actor/logger.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
 const Billing = protocol('billing')

@@ -1,10 +1,10 @@
-import type { Cell } from '../actor/cell/cell.ts'
-import type { ActorInfo } from '../actor/cell/inspect.ts'
-import { shownState } from '../actor/cell/inspect.ts'
-import { ActorRef } from '../actor/ref.ts'
-import { InvalidOptionError, toError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
-import type { Clock } from '../runtime/runtime.ts'
+import { InvalidOptionError, toError } from '../host/errors.ts'
+import { checkOptions, is } from '../host/options.ts'
+import type { Clock } from '../host/runtime.ts'
+import { ActorRef } from '../kernel/actor/ref.ts'
+import type { Cell } from '../kernel/cell/cell.ts'
+import type { ActorInfo } from '../kernel/diagnostics/inspect.ts'
+import { shownState } from '../kernel/diagnostics/inspect.ts'
 
 /** Options of {@link ActorSystem.inspect}. */
 export interface InspectOptions {

@@ -1,5 +1,5 @@
-import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { Clock } from '../runtime/runtime.ts'
+import type { Clock } from '../host/runtime.ts'
+import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
 
 /** A message as interceptors see it: the same object in each step, so it can be a key. */
 export interface InterceptedMessage {

@@ -1,4 +1,4 @@
-import { InvalidOptionError } from '../errors.ts'
+import { InvalidOptionError } from '../host/errors.ts'
 import type { ActorSystem } from './actor-system.ts'
 import { LocalSystem } from './local-system.ts'
 

@@ -1,12 +1,12 @@
 // Before any actor of a system stops, all get time for their open work. It may need an actor that would stop earlier.
 
-import { countPending } from '../actor/cell/answering.ts'
-import type { Cell } from '../actor/cell/cell.ts'
-import { hasTellsToFinish, mayFinish } from '../actor/cell/finishing.ts'
-import { CHECK_REQUESTS_MS, COMMON_TIME_SHARE } from '../actor/cell/life.ts'
-import { afterQueued } from '../actor/cell/lifecycle.ts'
-import { threadLoadOf } from '../actor/threading.ts'
-import { RUNNING } from '../supervision/states.ts'
+import { threadLoadOf } from '../kernel/actor/threading.ts'
+import { countPending } from '../kernel/cell/answering.ts'
+import type { Cell } from '../kernel/cell/cell.ts'
+import { hasTellsToFinish, mayFinish } from '../kernel/cell/finishing.ts'
+import { CHECK_REQUESTS_MS, COMMON_TIME_SHARE } from '../kernel/cell/life.ts'
+import { afterQueued } from '../kernel/cell/lifecycle.ts'
+import { RUNNING } from '../kernel/supervision/states.ts'
 
 /** @returns resolves when no actor below `user` has open work, or the time is over; null if none has */
 export function quiescence(user: Cell): Promise<void> | null {

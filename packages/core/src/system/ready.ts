@@ -1,5 +1,5 @@
-import { NotReadyError, SystemStoppedError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
+import { NotReadyError, SystemStoppedError } from '../host/errors.ts'
+import { checkOptions, is } from '../host/options.ts'
 import type { LocalSystem } from './local-system.ts'
 
 /** Options of {@link ActorSystem.ready}. */

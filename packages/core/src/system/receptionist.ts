@@ -1,10 +1,10 @@
-import type { Cell } from '../actor/cell/cell.ts'
-import type { Registry, SubscribeOptions } from '../actor/cell/cell-host.ts'
-import { LocalRef } from '../actor/cell/local-ref.ts'
-import type { Protocol } from '../actor/protocol.ts'
-import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
-import { ServiceNotFoundError } from '../errors.ts'
-import type { TimerQueue } from '../runtime/timer-queue.ts'
+import { ServiceNotFoundError } from '../host/errors.ts'
+import type { TimerQueue } from '../host/timer-queue.ts'
+import type { Protocol } from '../kernel/actor/protocol.ts'
+import { ActorRef, type AnyRef, type Ref } from '../kernel/actor/ref.ts'
+import type { Cell } from '../kernel/cell/cell.ts'
+import type { Registry, SubscribeOptions } from '../kernel/cell/cell-host.ts'
+import { LocalRef } from '../kernel/cell/local-ref.ts'
 
 type Refs = readonly ActorRef<never>[]
 type Listener = (refs: Refs) => void

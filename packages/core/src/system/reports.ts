@@ -1,7 +1,6 @@
-import { describeUnawaited } from '../actor/ask/answer.ts'
-import type { Origin } from '../actor/ask/origin.ts'
-import type { CellEvent } from '../actor/cell/cell-host.ts'
-import type { DeadLetterReason } from '../actor/dead-letter.ts'
+import { toError } from '../host/errors.ts'
+import type { Clock } from '../host/runtime.ts'
+import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
 import {
   consoleSink,
   type FieldLogger,
@@ -10,11 +9,12 @@ import {
   type Logger,
   type LogSink,
   loggerFor,
-} from '../actor/logger.ts'
-import { toError } from '../errors.ts'
-import type { PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
-import { lossWarning } from '../remoting/wire/budget.ts'
-import type { Clock } from '../runtime/runtime.ts'
+} from '../kernel/actor/logger.ts'
+import { describeUnawaited } from '../kernel/ask/answer.ts'
+import type { Origin } from '../kernel/ask/origin.ts'
+import type { CellEvent } from '../kernel/cell/cell-host.ts'
+import type { PeerEvent, RemoteStats } from '../network/peers/peer.ts'
+import { lossWarning } from '../network/wire/budget.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
 import { SystemEvents } from './events.ts'
 import type { StopTaskFailed } from './stop-phases.ts'

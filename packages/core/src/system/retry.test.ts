@@ -1,6 +1,6 @@
 import test from 'ava'
+import { manualRuntime } from '../host/manual.ts'
 import { AskError, actor, createSystem, protocol } from '../index.ts'
-import { manualRuntime } from '../runtime/manual.ts'
 import { logRetry, retry } from './retry.ts'
 
 async function start() {

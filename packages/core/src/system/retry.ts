@@ -1,6 +1,6 @@
-import { AskError } from '../actor/ask/ask.ts'
-import type { Context } from '../actor/context.ts'
-import { backoffMs } from '../runtime/backoff.ts'
+import { backoffMs } from '../host/backoff.ts'
+import type { Context } from '../kernel/actor/context.ts'
+import { AskError } from '../kernel/ask/ask.ts'
 import { warnLimited } from './actor-log.ts'
 import type { ActorSystem } from './actor-system.ts'
 

@@ -1,8 +1,8 @@
-import { actor } from '../actor/actor.ts'
-import { type Protocol, protocol } from '../actor/protocol.ts'
-import type { Ref } from '../actor/ref.ts'
-import { InvalidOptionError } from '../errors.ts'
-import { isId, type Revoked } from '../remoting/clients/admission.ts'
+import { InvalidOptionError } from '../host/errors.ts'
+import { actor } from '../kernel/actor/actor.ts'
+import { type Protocol, protocol } from '../kernel/actor/protocol.ts'
+import type { Ref } from '../kernel/actor/ref.ts'
+import { isId, type Revoked } from '../network/clients/admission.ts'
 import type { LocalSystem } from './local-system.ts'
 import { logRetry } from './retry.ts'
 

@@ -1,6 +1,6 @@
-import type { UnawaitedAsks } from '../actor/ask/answer.ts'
-import type { Logger } from '../actor/logger.ts'
-import type { Runtime } from '../runtime/runtime.ts'
+import type { Runtime } from '../host/runtime.ts'
+import type { Logger } from '../kernel/actor/logger.ts'
+import type { UnawaitedAsks } from '../kernel/ask/answer.ts'
 import type { StopPhases } from './stop-phases.ts'
 
 interface Stoppable {

@@ -1,6 +1,6 @@
-import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
-import type { TimerQueue } from '../runtime/timer-queue.ts'
+import { InvalidOptionError, SystemStoppedError, toError } from '../host/errors.ts'
+import { checkOptions, is } from '../host/options.ts'
+import type { TimerQueue } from '../host/timer-queue.ts'
 
 /**
  * The phases of a stop.

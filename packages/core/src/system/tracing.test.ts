@@ -18,7 +18,7 @@ import {
 import { internalsOf } from '@troupe/core/internal'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
-import type { Tracer } from '../actor/cell/tracing.ts'
+import type { Tracer } from '../kernel/diagnostics/tracing.ts'
 import { behaviourContract, behaviourProtocols as expose, patient } from '../testing/behaviour-contract.ts'
 
 /** Adds a context to each message, so that all take the code path of traced ones. */

@@ -1,12 +1,4 @@
-import { actor } from '../actor/actor.ts'
-import { AskError } from '../actor/ask/ask.ts'
-import { forClients } from '../actor/ask/replied.ts'
-import type { LateReply } from '../actor/cell/cell-host.ts'
-import type { Actor, SpawnOptions } from '../actor/context.ts'
-import { type Deferred, type Protocol, protocol } from '../actor/protocol.ts'
-import type { AnyRef, Ref } from '../actor/ref.ts'
-import type { Terminated } from '../actor/watcher.ts'
-import type { ClientSystem } from '../client/create-system.ts'
+import type { ClientSystem } from '../browser/create-system.ts'
 import {
   ActorFailedError,
   InvalidOptionError,
@@ -14,10 +6,18 @@ import {
   NotSerializableError,
   ReplyError,
   ServiceNotFoundError,
-} from '../errors.ts'
-import { bounded } from '../mailbox/bounded.ts'
-import { realRuntime } from '../runtime/host.ts'
-import { oneForAll, oneForOne, stopOnFailure } from '../supervision/strategies.ts'
+} from '../host/errors.ts'
+import { realRuntime } from '../host/host.ts'
+import { actor } from '../kernel/actor/actor.ts'
+import type { Actor, SpawnOptions } from '../kernel/actor/context.ts'
+import { type Deferred, type Protocol, protocol } from '../kernel/actor/protocol.ts'
+import type { AnyRef, Ref } from '../kernel/actor/ref.ts'
+import type { Terminated } from '../kernel/actor/watcher.ts'
+import { AskError } from '../kernel/ask/ask.ts'
+import { forClients } from '../kernel/ask/replied.ts'
+import type { LateReply } from '../kernel/cell/cell-host.ts'
+import { bounded } from '../kernel/mailbox/bounded.ts'
+import { oneForAll, oneForOne, stopOnFailure } from '../kernel/supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
 import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 import { within } from './transport-stage.ts'

@@ -1,4 +1,3 @@
-import { InvalidOptionError, UnknownOptionError } from '../errors.ts'
 import {
   type Disk,
   type DiskFile,
@@ -6,8 +5,9 @@ import {
   FileClosedError,
   FileInUseError,
   FileNotFoundError,
-} from '../runtime/disk.ts'
-import { SeededRandom } from '../runtime/random.ts'
+} from '../host/disk.ts'
+import { InvalidOptionError, UnknownOptionError } from '../host/errors.ts'
+import { SeededRandom } from '../host/random.ts'
 import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 
 /** An empty disk, and the node that has it. */

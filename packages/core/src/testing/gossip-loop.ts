@@ -3,7 +3,7 @@ import type { Gossip } from '../cluster/membership/gossip.ts'
 import { Membership } from '../cluster/membership/membership.ts'
 import { checkMembershipOptions, type MembershipOptions } from '../cluster/membership/options.ts'
 import { Cbor } from '../codec/cbor.ts'
-import { SeededRandom } from '../runtime/random.ts'
+import { SeededRandom } from '../host/random.ts'
 import type { MemberEvent } from '../system/members.ts'
 
 /** A node of the loop. */

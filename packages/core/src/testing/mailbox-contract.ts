@@ -1,5 +1,5 @@
-import type { Mailbox, MailboxStrategy, MessageHead } from '../mailbox/mailbox.ts'
-import { SeededRandom } from '../runtime/random.ts'
+import { SeededRandom } from '../host/random.ts'
+import type { Mailbox, MailboxStrategy, MessageHead } from '../kernel/mailbox/mailbox.ts'
 import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 
 /** Options of {@link mailboxContract}. */

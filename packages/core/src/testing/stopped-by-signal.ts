@@ -2,8 +2,9 @@
  * A node in its own process that stops at signals. Arguments: how long its handler takes after that, in ms, or `forever`;
  * the time limit of the stop, in ms; and `stopOnSignals` or `default`.
  */
-import { actor } from '../actor/actor.ts'
+
 import { createSystem } from '../create-system.ts'
+import { actor } from '../kernel/actor/actor.ts'
 
 const handlerMs = process.argv[2] === 'forever' ? null : Number(process.argv[2])
 const say = (what: string): void => void process.send?.(what)

@@ -1,5 +1,5 @@
-import { AddressInUseError, DialError } from '../transport/link-errors.ts'
-import type { CloseCode } from '../transport/transport.ts'
+import { AddressInUseError, DialError } from '../network/transport/link-errors.ts'
+import type { CloseCode } from '../network/transport/transport.ts'
 import { type Assertions, type TestRunner, withAssertions } from './assertions.ts'
 import { LinkRecorder, type TransportPair, TransportStage } from './transport-stage.ts'
 

@@ -1,6 +1,6 @@
-import { realRuntime } from '../runtime/host.ts'
-import type { Runtime, Scheduler } from '../runtime/runtime.ts'
-import type { CloseCode, Link, LinkHandlers, Transport } from '../transport/transport.ts'
+import { realRuntime } from '../host/host.ts'
+import type { Runtime, Scheduler } from '../host/runtime.ts'
+import type { CloseCode, Link, LinkHandlers, Transport } from '../network/transport/transport.ts'
 
 /** Two new transports that can reach each other. The suite calls `listen` on each, and closes them. */
 export interface TransportPair {

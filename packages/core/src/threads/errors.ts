@@ -1,4 +1,4 @@
-import { TroupeError } from '../errors.ts'
+import { TroupeError } from '../host/errors.ts'
 
 /** The thread of an actor has crashed, has run out of memory, or could not load its module. */
 export class ThreadExitedError extends TroupeError {

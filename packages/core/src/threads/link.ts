@@ -1,5 +1,5 @@
 /** The only part in which a real and a simulated thread differ. */
-import type { Runtime } from '../runtime/runtime.ts'
+import type { Runtime } from '../host/runtime.ts'
 import type { FromThread, ToThread } from './messages.ts'
 import type { Moved } from './payloads.ts'
 

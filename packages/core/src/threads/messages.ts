@@ -1,13 +1,14 @@
 /** The messages that a proxy and its thread exchange over a port. Each one is cloned alone, so two requests share nothing. */
-import type { Caller } from '../actor/ask/caller.ts'
-import type { OfferFailureReason } from '../actor/ask/offer.ts'
-import type { AbandonReason, Origin } from '../actor/ask/origin.ts'
-import { isDeclined, isReplied, markDeclined, markReplied } from '../actor/ask/replied.ts'
-import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { LogLevel } from '../actor/logger.ts'
-import type { AnyRef } from '../actor/ref.ts'
-import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf } from '../errors.ts'
-import { packCauses, unpackCauses } from '../remoting/wire/causes.ts'
+
+import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf } from '../host/errors.ts'
+import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
+import type { LogLevel } from '../kernel/actor/logger.ts'
+import type { AnyRef } from '../kernel/actor/ref.ts'
+import type { Caller } from '../kernel/ask/caller.ts'
+import type { OfferFailureReason } from '../kernel/ask/offer.ts'
+import type { AbandonReason, Origin } from '../kernel/ask/origin.ts'
+import { isDeclined, isReplied, markDeclined, markReplied } from '../kernel/ask/replied.ts'
+import { packCauses, unpackCauses } from '../network/wire/causes.ts'
 import { type Moved, movedWith, type Parcel, pack, unpack } from './payloads.ts'
 
 /** A ref to an actor outside the thread. */

@@ -1,12 +1,12 @@
 import { types } from 'node:util'
 import { isMarkedAsUntransferable, MessagePort } from 'node:worker_threads'
-import { ActorRef, type AnyRef } from '../actor/ref.ts'
 import { piecesOfError } from '../codec/forms.ts'
 import { describeHidden, hidesState, isOpaqueSubclass } from '../codec/hidden-state.ts'
 import { isInternal, markInternal } from '../codec/internal-errors.ts'
 import { temporalTypeOf } from '../codec/marks.ts'
 import { decode, encode } from '../codec/small-cbor.ts'
-import { InvalidOptionError } from '../errors.ts'
+import { InvalidOptionError } from '../host/errors.ts'
+import { ActorRef, type AnyRef } from '../kernel/actor/ref.ts'
 
 /** A buffer or a `MessagePort`. The port is described by its shape, so that the types of Node and of the DOM both fit. */
 type Movable = ArrayBufferLike | { postMessage(value: never): void; close(): void }

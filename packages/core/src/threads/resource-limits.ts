@@ -1,6 +1,6 @@
 import type { ResourceLimits } from 'node:worker_threads'
-import { toError } from '../errors.ts'
-import { checkOptions, is } from '../options.ts'
+import { toError } from '../host/errors.ts'
+import { checkOptions, is } from '../host/options.ts'
 
 const CHECKS = {
   maxOldGenerationSizeMb: is.number(0, Infinity),

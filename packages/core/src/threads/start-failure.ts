@@ -1,7 +1,7 @@
-import { countRestarting } from '../actor/cell/life.ts'
-import type { Watcher } from '../actor/watcher.ts'
-import type { Cancellable } from '../runtime/runtime.ts'
-import { RESTARTING, RUNNING } from '../supervision/states.ts'
+import type { Cancellable } from '../host/runtime.ts'
+import type { Watcher } from '../kernel/actor/watcher.ts'
+import { countRestarting } from '../kernel/cell/life.ts'
+import { RESTARTING, RUNNING } from '../kernel/supervision/states.ts'
 import type { ProxyRef } from './proxy-ref.ts'
 import type { Task } from './task.ts'
 

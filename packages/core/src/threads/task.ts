@@ -1,7 +1,7 @@
-import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
-import type { Origin } from '../actor/ask/origin.ts'
-import type { Cell } from '../actor/cell/cell.ts'
-import type { DeadLetterReason } from '../actor/dead-letter.ts'
+import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
+import { type AskOptions, wrongWaitOptions } from '../kernel/ask/ask.ts'
+import type { Origin } from '../kernel/ask/origin.ts'
+import type { Cell } from '../kernel/cell/cell.ts'
 
 /** A message for a thread. */
 export interface Task {

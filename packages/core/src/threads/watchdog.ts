@@ -1,5 +1,5 @@
-import { HandlerOverdueError } from '../errors.ts'
-import type { Cancellable } from '../runtime/runtime.ts'
+import { HandlerOverdueError } from '../host/errors.ts'
+import type { Cancellable } from '../host/runtime.ts'
 import type { ProxyRef } from './proxy-ref.ts'
 import type { Thread } from './thread.ts'
 

@@ -6,9 +6,9 @@ import {
   Worker,
   workerData,
 } from 'node:worker_threads'
-import type { AnyActor } from '../actor/context.ts'
-import { toError } from '../errors.ts'
-import type { OpenTelemetryApi } from '../system/open-telemetry.ts'
+import { toError } from '../host/errors.ts'
+import type { AnyActor } from '../kernel/actor/context.ts'
+import type { OpenTelemetryApi } from '../operations/open-telemetry.ts'
 import type { Receiver, StartLink } from './link.ts'
 import type { Moved } from './payloads.ts'
 import { Server } from './server.ts'

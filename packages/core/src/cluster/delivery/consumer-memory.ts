@@ -1,4 +1,4 @@
-import type { Ref } from '../../actor/ref.ts'
+import type { Ref } from '../../kernel/actor/ref.ts'
 import type { ProducerMessages } from './protocol.ts'
 
 /** A producer as its consumer sees it. */

@@ -1,7 +1,7 @@
 import { Cbor } from '../../codec/cbor.ts'
-import { InvalidOptionError, MalformedFrameError } from '../../errors.ts'
-import { mixed, seal, unseal } from '../../remoting/wire/seal.ts'
-import { checkFormat, type Disk, type DiskFile, type DiskLock, Serial } from '../../runtime/disk.ts'
+import { checkFormat, type Disk, type DiskFile, type DiskLock, Serial } from '../../host/disk.ts'
+import { InvalidOptionError, MalformedFrameError } from '../../host/errors.ts'
+import { mixed, seal, unseal } from '../../network/wire/seal.ts'
 import { type DeliveryLog, DeliveryLogDamagedError, type Logged } from './log.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { TroupeError } from '../../errors.ts'
+import { TroupeError } from '../../host/errors.ts'
 
 /**
  * Keeps the state of a producer over its restarts. Each producer needs its own log. The producer does not wait for a call

@@ -1,4 +1,4 @@
-import { ActorRef, type Ref } from '../../actor/ref.ts'
+import { ActorRef, type Ref } from '../../kernel/actor/ref.ts'
 
 /** The guarantee of a producer with its consumer. The scenario `delivery` of the simulator tests it. */
 export const deliveryGuarantee: {

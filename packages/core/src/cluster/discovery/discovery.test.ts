@@ -22,7 +22,7 @@ import { manualRuntime } from '@troupe/core/testing'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import { NotReadyError, NotSerializableError, SystemStoppedError } from '../../errors.ts'
+import { NotReadyError, NotSerializableError, SystemStoppedError } from '../../host/errors.ts'
 import { eventsOf, type Node, World } from '../../testing/network/world.ts'
 
 const membership = { foundAfterMs: 1_000, aloneAfterMs: 2_000, probePeriodMs: 200 }

@@ -1,4 +1,4 @@
-import { InvalidOptionError } from '../../errors.ts'
+import { InvalidOptionError } from '../../host/errors.ts'
 
 /**
  * Finds the addresses of the nodes of a cluster. The option `seeds` of {@link createSystem} takes one instead of a list.

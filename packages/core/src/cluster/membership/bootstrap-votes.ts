@@ -1,4 +1,4 @@
-import type { Ref } from '../../actor/ref.ts'
+import type { Ref } from '../../kernel/actor/ref.ts'
 import type { ActorSystem, Extension } from '../../system/actor-system.ts'
 import { extension } from '../../system/extensions.ts'
 

@@ -1,4 +1,4 @@
-import type { Random } from '../../runtime/random.ts'
+import type { Random } from '../../host/random.ts'
 import type { MemberInfo } from '../../system/members.ts'
 import { bitLength, Effects } from './dissemination.ts'
 import { FailureDetector, SMALL_CLUSTER } from './failure-detector.ts'

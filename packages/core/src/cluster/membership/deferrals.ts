@@ -1,4 +1,4 @@
-import { hash32 } from '../../runtime/random.ts'
+import { hash32 } from '../../host/random.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
 import type { MemberTable } from './member-table.ts'
 

@@ -1,4 +1,4 @@
-import type { Random } from '../../runtime/random.ts'
+import type { Random } from '../../host/random.ts'
 import type { MemberEvent, MemberEventType } from '../../system/members.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { type Gossip, type GossipKind, PAGE_RECORDS, toWire, type WireRecord } from './gossip.ts'

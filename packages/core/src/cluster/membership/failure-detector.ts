@@ -1,4 +1,4 @@
-import type { Random } from '../../runtime/random.ts'
+import type { Random } from '../../host/random.ts'
 import { bitLength } from './dissemination.ts'
 import type { MembershipSettings } from './options.ts'
 

@@ -1,4 +1,4 @@
-import type { Random } from '../../runtime/random.ts'
+import type { Random } from '../../host/random.ts'
 import type { Member, MemberInfo } from '../../system/members.ts'
 import { Agreement } from './agreement.ts'
 import { ClusterView, type SelfDownReason } from './cluster-view.ts'

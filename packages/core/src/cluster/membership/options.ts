@@ -1,5 +1,5 @@
-import { InvalidOptionError } from '../../errors.ts'
-import { checkOptions, defined, is } from '../../options.ts'
+import { InvalidOptionError } from '../../host/errors.ts'
+import { checkOptions, defined, is } from '../../host/options.ts'
 import { keepMajority, type SplitBrainStrategy } from '../split-brain/split-brain.ts'
 import type { MemberTable } from './member-table.ts'
 

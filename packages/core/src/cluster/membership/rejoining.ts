@@ -1,6 +1,6 @@
-import type { Logger } from '../../actor/logger.ts'
-import type { Remoting } from '../../remoting/remoting.ts'
-import type { Deadline } from '../../runtime/timer-queue.ts'
+import type { Deadline } from '../../host/timer-queue.ts'
+import type { Logger } from '../../kernel/actor/logger.ts'
+import type { Remoting } from '../../network/remoting.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 
 /** The last messages of the old member leave within this time. They tell the other members that it is down. */

@@ -1,4 +1,4 @@
-import type { Remoting } from '../../remoting/remoting.ts'
+import type { Remoting } from '../../network/remoting.ts'
 import type { Member } from '../../system/members.ts'
 import type { Listing, Receptionist, RegistryTable } from '../../system/receptionist.ts'
 import type { MemberChanges, RegistryRequest } from './member-table.ts'

@@ -1,5 +1,5 @@
-import type { Logger } from '../../actor/logger.ts'
-import type { Deadline } from '../../runtime/timer-queue.ts'
+import type { Deadline } from '../../host/timer-queue.ts'
+import type { Logger } from '../../kernel/actor/logger.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import { logRetry, type RetryHost } from '../../system/retry.ts'
 import { Deferrals } from './deferrals.ts'

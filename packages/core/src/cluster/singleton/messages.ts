@@ -1,6 +1,6 @@
-import type { Deferred } from '../../actor/protocol.ts'
-import { ActorRef, type AnyRef, type Ref } from '../../actor/ref.ts'
-import type { Terminated } from '../../actor/watcher.ts'
+import type { Deferred } from '../../kernel/actor/protocol.ts'
+import { ActorRef, type AnyRef, type Ref } from '../../kernel/actor/ref.ts'
+import type { Terminated } from '../../kernel/actor/watcher.ts'
 import { type Candidates, Election, isTenure } from './election.ts'
 import type { Tenure } from './hand-over.ts'
 

@@ -1,7 +1,7 @@
-import type { Actor } from '../../actor/context.ts'
-import { TroupeError } from '../../errors.ts'
-import { defined, is, requireOptions } from '../../options.ts'
-import type { Supervision } from '../../supervision/supervision.ts'
+import { TroupeError } from '../../host/errors.ts'
+import { defined, is, requireOptions } from '../../host/options.ts'
+import type { Actor } from '../../kernel/actor/context.ts'
+import type { Supervision } from '../../kernel/supervision/supervision.ts'
 
 /** Options of `singleton`. They must be the same on all nodes. */
 export interface SingletonOptions<P> {

@@ -1,5 +1,5 @@
-import { AskError } from '../../actor/ask/ask.ts'
-import type { Ref } from '../../actor/ref.ts'
+import type { Ref } from '../../kernel/actor/ref.ts'
+import { AskError } from '../../kernel/ask/ask.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import type { Member } from '../../system/members.ts'
 import { RECEPTIONIST_PATH, type ReceptionistSync } from '../../system/receptionist-sync.ts'

@@ -1,6 +1,6 @@
-import type { Logger } from '../../actor/logger.ts'
-import { toError } from '../../errors.ts'
-import type { Deadline, TimerQueue } from '../../runtime/timer-queue.ts'
+import { toError } from '../../host/errors.ts'
+import type { Deadline, TimerQueue } from '../../host/timer-queue.ts'
+import type { Logger } from '../../kernel/actor/logger.ts'
 import type { LeaseTerms } from './split-brain.ts'
 
 // In lives of the lease, which are `ttlMs` each.

@@ -1,4 +1,4 @@
-import type { Clock } from '../../runtime/runtime.ts'
+import type { Clock } from '../../host/runtime.ts'
 
 /**
  * A lease outside of the cluster, with one owner at most: a row of a database, an object of Kubernetes, a file on a shared

@@ -1,4 +1,4 @@
-import { checkOptions, is, requireOptions } from '../../options.ts'
+import { checkOptions, is, requireOptions } from '../../host/options.ts'
 import type { Member } from '../../system/members.ts'
 import { isOlder } from '../membership/member.ts'
 import type { ClusterLease } from './lease.ts'

@@ -16,7 +16,7 @@ import { type Dialect, type ManualRuntime, manualRuntime } from '@troupe/core/te
 import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
 import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
 import { createSystemSpeaking } from '../../create-system.ts'
-import { DIALECT } from '../../remoting/wire/dialect.ts'
+import { DIALECT } from '../../network/wire/dialect.ts'
 import { RawPeer } from './raw-peer.ts'
 
 /** A node with all its events. */

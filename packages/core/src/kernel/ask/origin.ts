@@ -1,0 +1,154 @@
+import type { Cancellable } from '../../host/runtime.ts'
+import type { DeadLetterReason } from '../actor/dead-letter.ts'
+import type { EarlierQueue } from '../overload/admission.ts'
+import type { Caller } from './caller.ts'
+
+/**
+ * The source of a queued message that is more than a plain tell. It is an ask, which waits for the answer, or a timer, watch
+ * or pipe of the actor itself, which may be cancelled while the message is queued.
+ */
+export interface Origin {
+  /** Name of the message. An actor that forwards the message may change it. */
+  message: string
+  /** Gives it another name on the way; without this, `message` is simply set. */
+  rename?(name: string): void
+  /** The message is the actor's own: mailboxes do not count, reject or drop it. */
+  readonly own: boolean
+  /** To be handled after all that was queued before it, in whatever order a mailbox puts the rest. */
+  readonly last?: boolean
+  /** The origin that this one wraps to observe its outcome, as the hooks of a system do. */
+  readonly inner?: Origin | null
+  /** The client that has sent the message, also if actors have forwarded it since. */
+  readonly caller?: Caller | null
+  /** The option `id` of a local ask to a replicated actor. */
+  readonly requestId?: string | undefined
+  /** Whether it is an ask that admission control may refuse. */
+  readonly isRefusable?: boolean
+  /** The whole time of an ask, in ms. */
+  readonly timeoutMs?: number
+  /** The round trip to the node of its caller, in ms. */
+  readonly roundTripMs?: number
+  /** The queue of the `node` that has passed the ask on. */
+  readonly earlierQueue?: EarlierQueue | null
+  /**
+   * The ids of the `InFlightLimit`s whose handlers wait for this ask, directly or through other asks. It is empty for the ask of another
+   * local actor, and null if no actor is known to wait.
+   */
+  readonly heldLimits?: readonly number[] | null
+  /** Only an ask of another node has it: a timer that `begin` and any answer cancel. */
+  waitLimit?: Cancellable | null
+  /** For a placeholder: the `InFlightLimit.nextArrival` of the message that it stands for. */
+  readonly arrival?: number | undefined
+  /** Whether an actor has made the ask to learn of the end of somebody's tell. */
+  readonly isForTell?: boolean
+  /** See `markHandled`. */
+  readonly isHandled?: boolean
+  /** Whether the caller may abort the ask. */
+  readonly isAbortable?: boolean
+  /** Calls `task` if the caller aborts the ask. @returns removes the task */
+  whenAborted?(task: () => void): () => void
+  /** A handler of the user has run for the ask, and may have had effects. So it can no longer end as `not-sent`. */
+  markHandled?(): void
+  /** Precedes `undelivered`: an actor lacks the handler. Unless the ask was marked as handled, it has had no effect. */
+  markHandlerMissing?(): void
+  /** The ask may time out for a known cause. @param why called at the timeout; returns null if that cause has passed */
+  heldUp?(why: () => string | null): void
+  /** A handler is about to run. @returns false when nobody wants that any more: the message is skipped */
+  begin(): boolean
+  /** The handler's answer. */
+  settle(value: unknown): void
+  /** The handler failed, or answered with an error. */
+  fail(error: Error, reason: 'handler' | 'refused'): void
+  /** A handler began, or may have begun, and no answer will come. @param cause what the actor has answered instead, if it has */
+  abandoned(reason: AbandonReason, cause?: Error): void
+  /** The message will never reach a handler. @param cause as above. @returns true when that deserves a dead letter */
+  undelivered(reason: DeadLetterReason, cause?: Error): boolean
+  /** Time left for the answer in ms, 0 when whoever waited has given up, null when nobody waits. */
+  remainingMs(): number | null
+}
+
+/**
+ * Why no answer comes: the actor ended first, the connection did, the node did, the time is over, the answer has no
+ * encoding, or the message was lost after a handler had passed it on.
+ */
+export type AbandonReason = DeadLetterReason | 'timeout'
+
+/** How a message is queued beside its payload: by its name, or by what stands behind it, which has the name. */
+export type Head = string | Origin
+
+export function nameOf(head: Head): string {
+  return typeof head === 'string' ? head : head.message
+}
+
+export function originOf(head: Head): Origin | null {
+  return typeof head === 'string' ? null : head
+}
+
+/** An origin without the wrappers of hooks and traces. */
+export function askIn(origin: Origin): Origin {
+  let ask = origin
+  while (ask.inner != null) ask = ask.inner
+  return ask
+}
+
+/** Whether the message is an ask whose caller still waits. */
+export function isAwaited(origin: Origin | null): boolean {
+  return (origin?.remainingMs() ?? 0) > 0
+}
+
+/** The head of a message that may have somebody behind it. */
+export function headOf(name: string, origin: Origin | null): Head {
+  if (origin === null) return name
+  if (origin.message === name) return origin
+  if (origin.rename !== undefined) origin.rename(name)
+  else origin.message = name
+  return origin
+}
+
+/**
+ * Behind a message that an actor sends to itself: it counts only for the incarnation it was made in, nobody
+ * waits for its answer, and it leaves no dead letter.
+ */
+export class OwnMessage implements Origin {
+  message: string
+  readonly #scope: { readonly live: boolean }
+
+  constructor(message: string, scope: { readonly live: boolean }) {
+    this.message = message
+    this.#scope = scope
+  }
+
+  get own(): boolean {
+    return true
+  }
+
+  begin(): boolean {
+    return this.#scope.live
+  }
+
+  settle(): void {}
+  fail(): void {}
+  abandoned(): void {}
+
+  undelivered(): boolean {
+    return false
+  }
+
+  remainingMs(): null {
+    return null
+  }
+}
+
+/** The result of a promise that the handler of an ask has piped. */
+export class PipeResult extends OwnMessage {
+  readonly request: Origin
+
+  constructor(message: string, scope: { readonly live: boolean }, request: Origin) {
+    super(message, scope)
+    this.request = request
+  }
+
+  get caller(): Caller | null {
+    return this.request.caller ?? null
+  }
+}

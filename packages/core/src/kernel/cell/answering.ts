@@ -1,0 +1,63 @@
+// The ways in which a handler answers other than by its result: `ctx.reply`, `replyError`, `forward` and `stash`.
+import { NoMessageError, StaleContextError } from '../../host/errors.ts'
+import { Forwarded } from '../actor/protocol.ts'
+import { type ActorRef, type AnyRef, asActorRef } from '../actor/ref.ts'
+import { callerOf, tellBy } from '../ask/caller.ts'
+import type { EndedMessage } from '../ask/late-answers.ts'
+import { type Head, nameOf } from '../ask/origin.ts'
+import { markHandledBy } from '../overload/refusals.ts'
+import type { Cell } from './cell.ts'
+import { expectForwarded } from './finishing.ts'
+import { GoneTarget, LocalRef } from './local-ref.ts'
+
+/** A message whose handler has begun. Code that takes over its answer clears `origin`. */
+export interface Message extends EndedMessage {
+  /** Null outside of a handler, and once the message is stashed. */
+  head: Head | null
+  readonly payload: unknown
+}
+
+/** Takes over the answer to the current message. */
+export function takeCurrent(cell: Cell): Message {
+  return { head: cell.current, payload: cell.currentPayload, origin: cell.takeOrigin(), turn: cell.pendingTurn }
+}
+
+/** The number of handlers that are awaiting something. */
+export function countPending({ waiting, isSettingUp }: Cell): number {
+  if (waiting === null || isSettingUp) return 0
+  return Number(waiting.busy) + (waiting.interleavedTurns?.size ?? 0)
+}
+
+/** Call it after each handler that has awaited something. */
+export function sweepLateAnswers(cell: Cell): void {
+  const late = cell.incarnation?.lateAnswers
+  if (late == null) return
+  const [interleaved] = cell.waiting?.interleavedTurns ?? []
+  late.sweep(Math.min(cell.pendingOwn?.number ?? Infinity, interleaved?.number ?? Infinity))
+}
+
+/** `ctx.forward`. The user's handler has run, so the ask can no longer end as `not-sent`. */
+export function forward(cell: Cell, message: Message, to: ActorRef<never>, name?: string, payload?: unknown): void {
+  markHandledBy(cell, message.origin)
+  passOn(cell, message, to, name, payload)
+}
+
+/** `ctx.forward` for a router that does nothing else with the message. An ask that its target refuses stays `not-sent`. */
+export function relay(ctx: { readonly self: AnyRef }, to: AnyRef, name?: string, payload?: unknown): Forwarded {
+  const { target } = ctx.self as LocalRef<never>
+  if (target instanceof GoneTarget) throw new StaleContextError(target.path, 'forward')
+  const receiver = asActorRef(to)
+  passOn(target as Cell, takeCurrent(target as Cell), receiver, name, payload)
+  return Forwarded.instance
+}
+
+function passOn(cell: Cell, message: Message, to: ActorRef<never>, name: string | undefined, payload: unknown): void {
+  const { head, origin: taken } = message
+  if (name === undefined && head === null) throw new NoMessageError(cell.path, 'forward')
+  const sentName = name ?? nameOf(head!)
+  message.origin = null
+  // The other actor takes over an ask. A timer or notice of this actor becomes a plain message there.
+  const origin = taken?.remainingMs() == null ? tellBy(callerOf(head), sentName) : taken
+  if (origin?.isHandled === true && to instanceof LocalRef) expectForwarded(to)
+  to.deliver(sentName, name === undefined ? message.payload : payload, origin)
+}

@@ -1,0 +1,93 @@
+/*
+ * All code of an actor shares one `ctx`. After an await, only the asynchronous context tells a pending handler from another one, from a
+ * task, and from the callback of an earlier request. Entering a context takes as long as several messages, so it is only done for
+ * handlers that are known to await, and for messages with a caller.
+ */
+import { ContextValue } from '../../host/isolation.ts'
+import { type Head, nameOf } from '../ask/origin.ts'
+import { isBuiltIn } from '../overload/refusals.ts'
+import type { Cell } from './cell.ts'
+import { promiseOf } from './promise-of.ts'
+
+/** One call of a handler or a task, with all that it awaits. */
+export interface Work {
+  readonly cell: Cell
+  /** The mailbox waits for a `blocking` handler. A callback may still have the context of work that has `ended`. */
+  kind: 'blocking' | 'interleaved' | 'task' | 'ended'
+  /** The message that has begun it, if any. */
+  head: Head | null
+  /** See `attach`. */
+  attachment?: unknown
+}
+
+const running = /* @__PURE__ */ new ContextValue<Work>()
+
+/**
+ * The pending handler or task that the running code belongs to, after an await; null for any other code. While a handler is pending
+ * that is not followed, all unknown code counts as part of it. That guess may select a deadline, but never an answer.
+ */
+export function workOf(cell: Cell): Work | null {
+  const work = running.value
+  if (work?.cell === cell) return work.kind === 'ended' ? null : work
+  const turn = cell.pendingOwn
+  return turn === null || turn.isFollowed ? null : { cell, kind: 'blocking', head: turn.head }
+}
+
+/** Gives the running handler, which must be followed, a value that its awaits, callbacks and tasks find. A second context costs 2 µs. */
+export function attach(value: unknown): void {
+  if (running.value !== undefined) running.value.attachment = value
+}
+
+export function attached(): unknown {
+  return running.value?.attachment
+}
+
+/** Whether each handler of the current message has to be followed. */
+export function followsMessage({ actor, origin }: Cell): boolean {
+  return actor.isFollowed === true || origin?.caller != null
+}
+
+/** Whether a handler may await. Built-in actors keep their requests apart themselves. */
+export function followsHandler(cell: Cell, name: string, handler: object): boolean {
+  const isAsync = (handler as { readonly [Symbol.toStringTag]?: string })[Symbol.toStringTag] === 'AsyncFunction'
+  return (isAsync || cell.waiting?.awaitingHandlers?.includes(name) === true) && !isBuiltIn(cell)
+}
+
+/** Notes that a handler has returned a promise without being followed, so that its later calls are. */
+export function followFromNowOn(cell: Cell, head: Head): void {
+  if (isBuiltIn(cell)) return
+  const { ownWaiting: waiting, handlers } = cell
+  const name = typeof handlers[nameOf(head)] === 'function' ? nameOf(head) : 'unhandled'
+  waiting.awaitingHandlers ??= []
+  if (!waiting.awaitingHandlers.includes(name)) waiting.awaitingHandlers.push(name)
+  // Empties the cache of handlers.
+  cell.become(handlers)
+}
+
+/** Calls the handler of the current message. */
+export function followHandler(cell: Cell, call: () => unknown): unknown {
+  const { dispatcher } = cell
+  dispatcher.followedTurn = dispatcher.turn
+  const kind = cell.waiting?.interleaving === true ? 'interleaved' : 'blocking'
+  return follow({ cell, kind, head: dispatcher.head as Head }, call)
+}
+
+/** @returns the result of `call`, or a native promise of it */
+export function follow(work: Work, call: () => unknown): unknown {
+  const end = (): void => {
+    work.kind = 'ended'
+    work.head = null
+  }
+  if (work.kind === 'task') work.attachment = attached()
+  let promise = null as Promise<unknown> | null
+  try {
+    return running.run(work, () => {
+      const result = call()
+      promise = promiseOf(result)
+      return promise ?? result
+    })
+  } finally {
+    if (promise === null) end()
+    else promise.then(end, end)
+  }
+}
