@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { AskError } from '@troupe/core'
-import { isOverloaded } from '@troupe/core/internal'
+import { isOverloaded } from '@troupe/core/internal/kernel'
 import { causeOf, OpenLoop } from '../../packages/testkit/src/simulation/open-loop.ts'
 import { realTime } from '../scale/real-time.ts'
 import type { Request } from '../scale/work.ts'

@@ -135,7 +135,7 @@ function place(from, to, isProgram) {
       if (!(`.${entry}` in allEntries))
         throw new Error(`${target} imports troupe${entry}, which is in neither "exports" nor "imports"`)
     // Bundles need no such name, because they import each other by their paths.
-    const code = isProgram ? text.replaceAll(/(?<=['"])troupe\/(?=[\w/-]*internal['"])/g, '#') : text
+    const code = isProgram ? text.replaceAll(/(?<=['"])troupe\/(?=[\w/-]*internal(\/\w+)?['"])/g, '#') : text
     writeFileSync(target, file.endsWith('.js') ? compact(code) : text)
   }
 }

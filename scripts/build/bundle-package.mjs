@@ -132,7 +132,7 @@ function separateModules(graph, entries) {
   return entries.flatMap(({ name, module }) => {
     const reached = [...reachedFrom(graph, module)]
     if (FOR_PAGES.includes(name)) return reached
-    const isForServers = /\/(internal|testing)$/.test(name) || reached.some((path) => path.startsWith('node:'))
+    const isForServers = /\/(internal(\/\w+)?|testing)$/.test(name) || reached.some((path) => path.startsWith('node:'))
     return isForServers ? [module] : [module, ...graph.get(module).imports]
   })
 }

@@ -52,30 +52,19 @@ test('no test file uses test.only', (t) => {
   clean(t, exclusive(sources))
 })
 
-test("each name of core's internal entry serves several packages, and each hook serves one", (t) => {
+test("another package imports each name of core's private entries", (t) => {
   const namesIn = (path: string, end: string): string[] =>
     [...readFileSync(join(root, path), 'utf8').matchAll(new RegExp(`\\{([^{}]*)\\} from '${end}`, 'g'))].flatMap(
       ([, list]) => list.split(',').flatMap((item) => /\w+/.exec(item.replace('type ', '')) ?? []),
     )
-  const misplaced = (entry: string, fits: (users: number) => boolean): string[] => {
-    const specifier = `@troupe/core/${entry}`
-    const uses = sources
-      .filter(
-        ({ path, imports }) => !path.startsWith('packages/core/') && imports.some((one) => one.specifier === specifier),
-      )
-      .map(({ path }) => ({ user: path.replace('packages/', '').split('/')[0], names: namesIn(path, specifier) }))
-    const usersOf = (name: string) => new Set(uses.filter(({ names }) => names.includes(name)).map(({ user }) => user))
-    return namesIn(`packages/core/src/${entry}.ts`, '').filter((name) => !fits(usersOf(name).size))
+  const unusedOf = (entry: string): string[] => {
+    const specifier = `@troupe/core/internal/${entry}`
+    const users = sources.filter(({ imports }) => imports.some((one) => one.specifier === specifier))
+    const used = new Set(users.flatMap(({ path }) => namesIn(path, specifier)))
+    return namesIn(`packages/core/src/internal/${entry}.ts`, '').filter((name) => !used.has(name))
   }
 
-  t.deepEqual(
-    misplaced('internal', (users) => users > 1),
-    [],
-  )
-  t.deepEqual(
-    misplaced('hooks/internal', (users) => users === 1),
-    [],
-  )
+  t.deepEqual(['kernel', 'network', 'operations'].flatMap(unusedOf), [])
 })
 
 test('`.ci/run release` runs every check', (t) => {
@@ -196,7 +185,7 @@ test('the package troupe has each entry, dependency and optional peer of its pac
   })
   const outside = manifests.flatMap((manifest) => Object.entries(manifest.dependencies))
 
-  const isInternal = ([entry]) => entry.endsWith('/internal')
+  const isInternal = ([entry]) => entry.includes('/internal')
   t.deepEqual(exports, Object.fromEntries(entries.filter((one) => !isInternal(one))))
   t.deepEqual(
     imports,

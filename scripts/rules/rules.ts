@@ -113,6 +113,8 @@ export function directions(sources: readonly Source[]): string[] {
     if (name === undefined) return
     const direction = DIRECTIONS[name]
     for (const { specifier, line } of source.imports) {
+      // The three private entries of core count as one.
+      const entry = specifier.replace(/(?<=^@troupe\/core\/internal)\/\w+$/, '')
       if (specifier.startsWith('.')) {
         const home = `packages/${name}/`
         const target = resolve(source, specifier)
@@ -123,13 +125,11 @@ export function directions(sources: readonly Source[]): string[] {
       } else if (isTest(source.path)) {
         // anything
       } else if (ADAPTERS.has(source.path)) {
-        if (specifier.startsWith('@troupe/') && !/^@troupe\/core(\/internal|\/node-disk)?$/.test(specifier))
+        if (specifier.startsWith('@troupe/') && !/^@troupe\/core(\/internal|\/node-disk)?$/.test(entry))
           report(line, `an adapter imports ${specifier}; of ours it may import @troupe/core only`)
       } else if (direction === undefined)
         report(line, `packages/${name} has no line in DIRECTIONS; add one to scripts/rules/rules.ts`)
-      // A package that may import core's internal entry may import its hooks too.
-      else if (!direction.allowed(specifier.replace('core/hooks/', 'core/')))
-        report(line, `${name} imports ${specifier}; ${direction.wayOut}`)
+      else if (!direction.allowed(entry)) report(line, `${name} imports ${specifier}; ${direction.wayOut}`)
     }
   })
 }
@@ -155,7 +155,7 @@ const FLOORS: Readonly<Record<string, Floors>> = {
     ['operations'],
     ['system-options.ts'],
     ['create-system.ts', 'browser'],
-    ['threads', 'rx', 'hooks'],
+    ['threads', 'rx', 'internal'],
     ['.'],
   ],
   [DATA]: [
@@ -341,7 +341,7 @@ export function rounding(sources: readonly Source[]): string[] {
     for (const match of code.matchAll(POWER))
       report(
         lineAt(code, match.index),
-        `${match[0]} differs between releases of Node; use power of @troupe/core/internal`,
+        `${match[0]} differs between releases of Node; use power of @troupe/core/internal/kernel`,
       )
     for (const match of code.matchAll(APPROXIMATED))
       report(

@@ -1,5 +1,5 @@
 import { type Actor, actor, type Context, oneForOne, protocol, type Ref, type SystemEvent } from '@troupe/core'
-import { StaleContextError } from '@troupe/core/hooks/internal'
+import { StaleContextError } from '@troupe/core/internal/kernel'
 import { type Scenario, scenario } from '@troupe/testkit'
 import { allHaveEnded, finalCheck, firstViolation, Harness } from '../shared/checks/harness.ts'
 

@@ -1,5 +1,5 @@
 import { type Actor, actor, type Protocol, protocol, type Ref } from '@troupe/core'
-import { firstUidOf } from '@troupe/core/internal'
+import { firstUidOf } from '@troupe/core/internal/network'
 import { type Checker, type CheckResult, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
 import { askAll, isLinked, type LinkNote, noteLinks, runOf } from '../shared/checks/link-notes.ts'
 

@@ -1,6 +1,5 @@
 import { actor, protocol, type Ref } from '@troupe/core'
-import { remoteIdOf } from '@troupe/core/hooks/internal'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf, remoteIdOf } from '@troupe/core/internal/kernel'
 import { type SimulatedCluster, scenario } from '@troupe/testkit'
 import { askAll, isLinked, noteLinks } from '../shared/checks/link-notes.ts'
 

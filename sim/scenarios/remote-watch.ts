@@ -7,8 +7,7 @@ import {
   type Terminated,
   type Transport,
 } from '@troupe/core'
-import { remoteIdOf } from '@troupe/core/hooks/internal'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf, remoteIdOf } from '@troupe/core/internal/kernel'
 import type { Dialect } from '@troupe/core/testing'
 import { type Checker, type HistoryEvent, type SimulatedCluster, type SimulatedNode, scenario } from '@troupe/testkit'
 import { isLinked, noteLinks, noteStalls, notingDials } from '../shared/checks/link-notes.ts'

@@ -1,4 +1,4 @@
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 import { type Checker, type HistoryEvent, type SimulatedCluster, scenario } from '@troupe/testkit'
 import { isLinked, type LinkNote, systemsOf } from '../shared/checks/link-notes.ts'
 import { SystemWire, systemTap } from '../shared/checks/system-wire.ts'

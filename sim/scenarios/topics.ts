@@ -1,6 +1,6 @@
 import { actor, protocol } from '@troupe/core'
 import { topic, topics as topicsOf } from '@troupe/core/cluster'
-import { firstUidOf } from '@troupe/core/internal'
+import { firstUidOf } from '@troupe/core/internal/network'
 import { type Checker, type SimulatedCluster, scenario } from '@troupe/testkit'
 import { isLinked, noteLinks, systemsOf } from '../shared/checks/link-notes.ts'
 

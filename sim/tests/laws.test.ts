@@ -9,7 +9,7 @@ import {
   type SystemEvent,
   type Terminated,
 } from '@troupe/core'
-import { FrameTooLargeError } from '@troupe/core/internal'
+import { FrameTooLargeError } from '@troupe/core/internal/kernel'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { isGate, isSlow, slowTest, times } from '@troupe/test-tools/slow-suite'

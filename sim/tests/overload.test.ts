@@ -1,6 +1,7 @@
 // [slow] Overload and fairness with default options, on virtual cores.
 import { actor, oneForOne, protocol } from '@troupe/core'
-import { internalsOf, neverRefused } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { threaded } from '@troupe/core/threads'
 import { entities, entitiesOf, entity, job, memoryEngine, store } from '@troupe/data'
 import { balancer, node as hostOf, LeastConnections, pool, RoundRobin } from '@troupe/strategies'

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { lostVariables } from '@troupe/core/internal'
+import { lostVariables } from '@troupe/core/internal/kernel'
 import { Command, CommanderError } from 'commander'
 import { addCommands, type Invocation } from './arguments.ts'
 import { addDemoCommand, addFilesCommand } from './file-arguments.ts'

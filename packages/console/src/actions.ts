@@ -11,8 +11,8 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import type { StoreActions } from '@troupe/core/hooks/internal'
-import { type GroupActions, internalsOf, nodeOf, storeActions, textsOf } from '@troupe/core/internal'
+import { nodeOf, textsOf } from '@troupe/core/internal/kernel'
+import { type GroupActions, internalsOf, type StoreActions, storeActions } from '@troupe/core/internal/operations'
 import { removalRefusal } from './cluster-view.ts'
 import { entityAt } from './entities.ts'
 import { partsOf } from './parts.ts'

@@ -13,7 +13,8 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { internalsOf, type KeyedActor, textsOf, within } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
+import { internalsOf, type KeyedActor, within } from '@troupe/core/internal/operations'
 import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 import type { ReleaseStatus } from '@troupe/data/internal'
 import { releaseBeside } from '@troupe/data/internal'
 import { ConsoleAgent, nodeAgent } from './agent.ts'

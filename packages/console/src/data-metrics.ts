@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { within } from '@troupe/core/internal'
+import { within } from '@troupe/core/internal/operations'
 import type { EntitiesView, KeyspaceView, OutboxView, ReplicaGroupStatus, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
 import { findQueueOverview, findRunTrouble, type PartRow, partsOf, readPart } from './parts.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, type AnyRef, type Ref, TroupeError } from '@troupe/core'
-import { copyState, type KeyedActor, nodeOf, type SavedActor } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { copyState, type KeyedActor, type SavedActor } from '@troupe/core/internal/operations'
 import type { ConsoleAgent } from './agent.ts'
 import { type KnownPart, partsOf } from './parts.ts'
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { ActorSystem, Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 import { ConsoleAgent, type NodeAgent } from './agent.ts'
 import { isEntity, type Recording, type Step } from './recorder.ts'
 

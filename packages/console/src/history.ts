@@ -1,5 +1,5 @@
 import type { SystemEvent } from '@troupe/core'
-import { textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
 import type { EventRow, Problem } from './report.ts'
 
 /** The number of events that are kept for later readers. */

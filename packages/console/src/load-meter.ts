@@ -1,5 +1,5 @@
 import type { ActorInfo, ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 
 /** The share of an actor in the work of its node, estimated from samples. */
 export interface ActorLoad {

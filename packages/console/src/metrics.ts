@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import { type Fault, SEVERITIES } from './health/fault.ts'
 

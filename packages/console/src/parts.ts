@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { logRetry, type StatusPart, statusParts, within } from '@troupe/core/internal'
+import { logRetry, type StatusPart, statusParts, within } from '@troupe/core/internal/operations'
 import type {
   BackupsView,
   DroppedView,

@@ -1,7 +1,11 @@
 import type { ActorSystem } from '@troupe/core'
-import type { CheckResult, ReadinessCheck } from '@troupe/core/hooks/internal'
-import { explainedReadinessOf } from '@troupe/core/hooks/internal'
-import { internalsOf, readinessOf } from '@troupe/core/internal'
+import {
+  type CheckResult,
+  explainedReadinessOf,
+  internalsOf,
+  type ReadinessCheck,
+  readinessOf,
+} from '@troupe/core/internal/operations'
 import type { KeyspaceView } from '@troupe/data/internal'
 import { causesOf, lacksNodes } from './health/refused-certificates.ts'
 

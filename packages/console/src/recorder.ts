@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem } from '@troupe/core'
-import { ContextKey, isInternal, type TracedMessage } from '@troupe/core/hooks/internal'
-import { internalsOf } from '@troupe/core/internal'
+import { ContextKey, isInternal, type TracedMessage } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { labelledAt } from './labels.ts'
 
 /** A recording ends when no console has asked for it for so long, in ms. */

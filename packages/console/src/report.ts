@@ -1,6 +1,6 @@
 import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
-import type { Refusals } from '@troupe/core/hooks/internal'
-import type { CertificateRefusal } from '@troupe/core/internal'
+import type { Refusals } from '@troupe/core/internal/kernel'
+import type { CertificateRefusal } from '@troupe/core/internal/network'
 import type { PartRow } from './parts.ts'
 
 /** The part of a node's report from which faults follow. It costs no measurement. */

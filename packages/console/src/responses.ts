@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { ActorSystem } from '@troupe/core'
-import { textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
 import type { History } from './history.ts'
 
 /** A quiet stream gets a comment so often, in ms. Proxies and `fetch` close a connection that is idle for long. */

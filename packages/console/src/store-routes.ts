@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import type { StoreActions } from '@troupe/core/hooks/internal'
+import type { StoreActions } from '@troupe/core/internal/operations'
 
 /** The content type of a backup. A page of another site cannot send it without asking first. */
 export const BACKUP_TYPE = 'application/octet-stream'

@@ -1,6 +1,6 @@
 // The public ways to join data. They stand above the store, because the backup of a node covers both kinds of data.
 import type { ActorSystem } from '@troupe/core'
-import { checkSystem, joinOnce } from '@troupe/core/internal'
+import { checkSystem, joinOnce } from '@troupe/core/internal/operations'
 import type { Entity } from './entities/api/entity.ts'
 import { type Entities, type EntitiesOptions, joinEntities } from './entities/entities.ts'
 import { joinKeyspace } from './keyspace/join-keyspace.ts'

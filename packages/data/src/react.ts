@@ -2,7 +2,7 @@
 
 import { InvalidOptionError, type MessageName, type Payload, type Reply, type ReplyError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkSystem } from '@troupe/core/internal'
+import { checkSystem } from '@troupe/core/internal/operations'
 import { useEffect, useMemo, useState, useSyncExternalStore } from 'react'
 import type { FollowedRef, Live, StreamName, StreamRow } from './entities/live/live.ts'
 

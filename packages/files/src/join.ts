@@ -1,5 +1,5 @@
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { store } from '@troupe/data'
 import { BlockDisk } from './blocks/block-disk.ts'

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { FileSystem } from './file-system.ts'
 import type { FileSystemStatus, ScrubResult } from './maintenance/status.ts'
 import { FileSystemError } from './model/file-system-error.ts'

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { ActorSystem, Peer } from '@troupe/core'
-import { SystemStoppedError } from '@troupe/core/internal'
+import { SystemStoppedError } from '@troupe/core/internal/kernel'
 import type { Settings } from './settings.ts'
 
 /** Running nodes dial their seeds every second, so those of one machine have met after this time. */

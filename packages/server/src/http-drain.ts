@@ -4,7 +4,8 @@ import type { Server, Socket } from 'node:net'
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises'
 import { Server as TlsServer } from 'node:tls'
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, sparingUnused, wrapEmit } from '@troupe/core/internal'
+import { sparingUnused, wrapEmit } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { SHARED_PATH } from './http-client/shared-connection.ts'
 
 /** A flood of connections keeps the port of a stopping node open for at most this time. */

@@ -1,4 +1,4 @@
-import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
+import { HAS_STATED_SEEDS } from '@troupe/core/internal/network'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 

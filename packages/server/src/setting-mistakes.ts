@@ -2,8 +2,7 @@
  * Finds the mistakes that stop a start: a node would serve an empty store, make no backups, or run a rehearsal for real. The
  * environment also has the variables of other programs, so a misspelt name counts only with a value that suits the setting.
  */
-import { editDistance } from '@troupe/core/hooks/internal'
-import { lostVariables } from '@troupe/core/internal'
+import { editDistance, lostVariables } from '@troupe/core/internal/kernel'
 import { problemOf } from './setting-warnings.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>

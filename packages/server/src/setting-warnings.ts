@@ -1,8 +1,7 @@
 /** Finds the settings that a node would not take in the sense that their writer probably meant. Most of these only cause warnings. */
 
 import { TroupeError } from '@troupe/core'
-import { editDistance } from '@troupe/core/hooks/internal'
-import { lostVariables } from '@troupe/core/internal'
+import { editDistance, lostVariables } from '@troupe/core/internal/kernel'
 
 /** Returns the problem of a value that is not empty, and the way out. Null if the value is understood. */
 type Check = (value: string, setting: string) => string | null

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { ActorSystem, CreateSystemOptions } from '@troupe/core'
-import { mustBeAwaited } from '@troupe/core/hooks/internal'
+import { mustBeAwaited } from '@troupe/core/internal/operations'
 import type { Engine } from '@troupe/data'
 import { type TlsOptions, webSocketTransport } from '@troupe/transport-ws'
 import { type LaunchPlan, launch } from './launch.ts'

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { CreateSystemOptions } from '@troupe/core'
-import { HAS_STATED_SEEDS } from '@troupe/core/hooks/internal'
+import { HAS_STATED_SEEDS } from '@troupe/core/internal/network'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import type { WebSocketTransport } from '@troupe/transport-ws'

@@ -10,7 +10,8 @@ import {
   type Terminated,
 } from '@troupe/core'
 import { watchServices } from '@troupe/core/cluster'
-import { checkOptions, checkSystem, is, SystemStoppedError, warnLimited } from '@troupe/core/internal'
+import { checkOptions, is, SystemStoppedError } from '@troupe/core/internal/kernel'
+import { checkSystem, warnLimited } from '@troupe/core/internal/operations'
 import {
   type Adapter,
   type BroadcastFlags,

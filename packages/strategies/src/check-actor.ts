@@ -1,5 +1,5 @@
 import { InvalidOptionError, type Supervision } from '@troupe/core'
-import { resumeAfterWork } from '@troupe/core/hooks/internal'
+import { resumeAfterWork } from '@troupe/core/internal/kernel'
 
 /** Rejects a value that is not an actor, such as a ref, before it is spawned. @throws {InvalidOptionError} */
 export function checkActor(where: string, option: string, given: unknown): void {

@@ -1,7 +1,7 @@
 /** Decides where acknowledged writes are stored, so that none is in memory by accident. Only virtual time needs no choice. */
 import { type Actor, type ActorSystem, type Disk, type Extension, extension, InvalidOptionError } from '@troupe/core'
-import { withRuntimeCheck } from '@troupe/core/hooks/internal'
-import { internalsOf } from '@troupe/core/internal'
+import { withRuntimeCheck } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 
 /** The options of a replica group or a type, or of the store of its node. */
 interface DiskChoice {

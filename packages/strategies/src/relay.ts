@@ -11,8 +11,8 @@ import {
   ReplyError,
   relayed,
 } from '@troupe/core'
-import { currentPayloadOf, deadLetter, isStopping } from '@troupe/core/hooks/internal'
-import { ActorRef, tellBy, warnLimited } from '@troupe/core/internal'
+import { ActorRef, currentPayloadOf, deadLetter, isStopping, tellBy } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 
 /** Any protocol. The types of relayed messages were checked where they were sent. */
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>

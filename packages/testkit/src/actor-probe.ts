@@ -11,7 +11,7 @@ import {
   type Supervision,
   type Terminated,
 } from '@troupe/core'
-import { checkSystem } from '@troupe/core/internal'
+import { checkSystem } from '@troupe/core/internal/operations'
 import { toJson } from './json.ts'
 import {
   type Anything,

@@ -14,7 +14,7 @@ import {
   stopOnFailure,
   type Terminated,
 } from '@troupe/core'
-import { NoHandlersError } from '@troupe/core/internal'
+import { NoHandlersError } from '@troupe/core/internal/kernel'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import { probe } from './actor-probe.ts'

@@ -1,5 +1,5 @@
 import type { Runtime } from '@troupe/core'
-import { isInGrace } from '@troupe/core/hooks/internal'
+import { isInGrace } from '@troupe/core/internal/kernel'
 import { ProbeError, type Stepper } from './probe.ts'
 
 /** A stop with `stopTimeoutMs: Infinity` must still fail its test. */

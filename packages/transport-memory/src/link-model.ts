@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 
 /** How the links of one direction behave. Chances are per frame, in millionths. */
 export interface LinkModel {

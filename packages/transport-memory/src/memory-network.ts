@@ -9,7 +9,8 @@ import {
   type Scheduler,
   type Transport,
 } from '@troupe/core'
-import { checkOptions, is, NotListeningError } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { NotListeningError } from '@troupe/core/internal/network'
 
 /** A network inside one process, whose connections can be cut. Addresses are complete: `memory://a`. */
 export interface MemoryNetwork {

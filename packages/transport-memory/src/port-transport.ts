@@ -1,5 +1,5 @@
 import { DialError, InvalidOptionError, type Link, type Runtime, type Scheduler, type Transport } from '@troupe/core'
-import { NotListeningError } from '@troupe/core/internal'
+import { NotListeningError } from '@troupe/core/internal/network'
 import { type Port, PortLink } from './port-link.ts'
 
 /** A `MessagePort`, a `Worker` of Node or of a page, Node's `parentPort`, or `self` in a Web Worker. */

@@ -1,5 +1,5 @@
 import { AddressInUseError, type Clock, InvalidOptionError, type Random, type Transport } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { type Conditions, conditionsOf, type LinkModel } from './link-model.ts'
 import { type MessageFault, type NetworkEvent, NetworkLog } from './network-event.ts'
 import { type PartitionOptions, partitionOf } from './partition.ts'

@@ -1,5 +1,5 @@
 import { type Cancellable, DialError, type Link, type Runtime, type Scheduler, type Transport } from '@troupe/core'
-import { NotListeningError } from '@troupe/core/internal'
+import { NotListeningError } from '@troupe/core/internal/network'
 import { toUs } from './link-model.ts'
 import { type Route, Travel } from './route.ts'
 import { SimulatedLink } from './simulated-link.ts'

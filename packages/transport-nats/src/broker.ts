@@ -8,7 +8,7 @@ import type {
   PermissionViolationError,
 } from '@nats-io/transport-node'
 import type { Cancellable, Runtime } from '@troupe/core'
-import { backoffMs, toError } from '@troupe/core/internal'
+import { backoffMs, toError } from '@troupe/core/internal/kernel'
 import { hostOf, type Server, type Settings } from './options.ts'
 
 /** The user of a {@link Broker}. */

@@ -1,6 +1,6 @@
 import type { Msg } from '@nats-io/transport-node'
 import type { Cancellable, CloseCode, Link, LinkHandlers, Scheduler } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import type { Broker } from './broker.ts'
 import { decodeEnding, type Ending, encode, encodeEnding, HEADER_BYTES, integerAt, integers, Kind } from './wire.ts'
 

@@ -8,7 +8,8 @@ import {
   type Runtime,
   type Transport,
 } from '@troupe/core'
-import { NotListeningError, toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { NotListeningError } from '@troupe/core/internal/network'
 import { Broker } from './broker.ts'
 import { type LinkOwner, NatsLink } from './nats-link.ts'
 import { type NatsTransportOptions, type Settings, settingsOf } from './options.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 import { isName, MAX_NAME_LENGTH } from './wire.ts'
 
 export interface NatsTransportOptions {

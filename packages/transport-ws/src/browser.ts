@@ -7,7 +7,8 @@ import {
   type Scheduler,
   type Transport,
 } from '@troupe/core'
-import { checkOptions, is, NotListeningError, type OptionCheck } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck } from '@troupe/core/internal/kernel'
+import { NotListeningError } from '@troupe/core/internal/network'
 import { closeCode, cut, isWebSocketUrl, PAGE_CODES, wordsFor } from './web-socket.ts'
 
 export interface BrowserTransportOptions {

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { DialError, type Link, type Runtime } from '@troupe/core'
-import { NotListeningError } from '@troupe/core/internal'
+import { NotListeningError } from '@troupe/core/internal/network'
 import type { WebSocket } from 'ws'
 import { Counters, type WebSocketCounters } from './counters.ts'
 import { Dial, type DialOptions } from './dial.ts'

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { Server as TlsServer } from 'node:tls'
 import { AddressInUseError } from '@troupe/core'
-import { wrapEmit } from '@troupe/core/internal'
+import { wrapEmit } from '@troupe/core/internal/network'
 
 /** A server of `node:http` or `node:https`, or one of `node:http2` with `allowHTTP1`. */
 export interface HttpServer extends Pick<EventEmitter, 'emit' | 'on' | 'off' | 'listenerCount'> {

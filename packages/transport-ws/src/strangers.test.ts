@@ -12,7 +12,7 @@ import {
   realRuntime,
   type SystemEvent,
 } from '@troupe/core'
-import { OpenListenerError, RefusedError } from '@troupe/core/hooks/internal'
+import { OpenListenerError, RefusedError } from '@troupe/core/internal/network'
 import { patient } from '@troupe/core/testing/internal'
 import { type Certificates, issue, makeCertificates } from '@troupe/test-tools/certificates'
 import { slowTest } from '@troupe/test-tools/slow-suite'

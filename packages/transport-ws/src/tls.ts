@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { createSecureContext, type DetailedPeerCertificate } from 'node:tls'
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, defined, is, type OptionCheck } from '@troupe/core/internal'
+import { checkOptions, defined, is, type OptionCheck } from '@troupe/core/internal/kernel'
 
 /** A certificate with its key, each as PEM in text or bytes. */
 export interface TlsIdentity {

@@ -1,5 +1,5 @@
 import { InvalidOptionError, type Transport } from '@troupe/core'
-import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 import type { WebSocketCounters } from './counters.ts'
 import { NodeTransport, type Settings } from './node-transport.ts'
 import type { HttpServer } from './shared-server.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { checkOptions, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal/kernel'
 
 /** The counts of an action on many runs or jobs. */
 export interface Progress {

@@ -1,4 +1,5 @@
-import { DataCodec, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
+import { FrameTooLargeError, NotSerializableError } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { KeyspaceLimitError } from '@troupe/data'
 import { ValueHash } from '@troupe/data/internal'
 

@@ -1,6 +1,6 @@
 // [slow] [own thread] Asynchronous hooks slow down each promise of their thread.
 import { createSystem, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { entities, entity, job } from '@troupe/data'
 import { CARRIERS } from '@troupe/test-tools/context-carriers'
 import test from 'ava'

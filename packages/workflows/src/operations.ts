@@ -1,7 +1,7 @@
 // The requests of consoles that workflows and queues have in common.
 
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
-import type { StatusPart } from '@troupe/core/internal'
+import type { StatusPart } from '@troupe/core/internal/operations'
 import type { Progress } from './bulk.ts'
 import { nextTimeOf, type Schedule } from './schedule.ts'
 

@@ -1,7 +1,7 @@
 // The options that workflows and queues have in common.
 
 import { type ActorSystem, InvalidOptionError, type Random } from '@troupe/core'
-import { backoffMs, checkOptions, is, type OptionCheck } from '@troupe/core/internal'
+import { backoffMs, checkOptions, is, type OptionCheck } from '@troupe/core/internal/kernel'
 import { type EntitiesOptions, store } from '@troupe/data'
 
 /** A hundred years. */

@@ -1,6 +1,6 @@
 // [slow]
 import { type Clock, protocol } from '@troupe/core'
-import { WORK_OPTIONS } from '@troupe/core/internal'
+import { WORK_OPTIONS } from '@troupe/core/internal/network'
 import { type MemoryEngine, memoryEngine, type Outbox } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { entities, entity, keyspace } from '@troupe/data'
 import { outbox, postgres, schemaSql } from '@troupe/data/postgres'
 import { noPgBouncer, noPostgres, PostgresServer } from '@troupe/test-tools/postgres-server'

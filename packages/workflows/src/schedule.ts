@@ -1,7 +1,7 @@
 // The entity of one schedule, for workflows and queues.
 
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, type OptionCheck } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck } from '@troupe/core/internal/kernel'
 import type { EntityContext } from '@troupe/data'
 import { type Interval, nextTime } from '@troupe/data/internal'
 import { isText, MAX_DELAY_MS } from './options.ts'

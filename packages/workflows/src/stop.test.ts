@@ -1,7 +1,7 @@
 // [slow]
 // The section "Graceful stop" of docs/operate/stop.md, and the leases of docs/queues.md, on virtual time.
 import { createSystem, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'

@@ -1,7 +1,7 @@
 // Reads and saves what a step or a job has thrown. None of these functions throws.
 
 import { TroupeError } from '@troupe/core'
-import { isReplied, markReplied, read, textsOf, toError } from '@troupe/core/internal'
+import { isReplied, markReplied, read, textsOf, toError } from '@troupe/core/internal/kernel'
 
 /** The errors of an `AggregateError` that its message names. */
 const NAMED_ERRORS = 3

@@ -1,6 +1,6 @@
 import { type ActorSystem, actor, type LogSink, protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { SystemStoppedError } from '@troupe/core/internal'
+import { SystemStoppedError } from '@troupe/core/internal/kernel'
 import {
   type EngineFault,
   type Entities,

@@ -1,5 +1,5 @@
 import { type ActorSystem, type AnyRef, actor, protocol, type Ref, stopOnFailure } from '@troupe/core'
-import { SystemStoppedError } from '@troupe/core/internal'
+import { SystemStoppedError } from '@troupe/core/internal/kernel'
 import type { EntityContext } from '@troupe/data'
 import type { Interpreted } from './interpreter.ts'
 import type { Journal, Message, Turn } from './journal.ts'

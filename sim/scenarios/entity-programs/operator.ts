@@ -1,5 +1,5 @@
 /** The operator of a program. It gives up the durable messages that keep failing, as `troupe waiting --dead-letter` does. */
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Journal, type Message, recoveryOf } from './journal.ts'
 

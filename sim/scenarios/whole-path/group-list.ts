@@ -1,6 +1,6 @@
 /** A list of ids in a `replicaGroup` on all nodes: its requests, its operations and its audit. */
 import { type Clock, TroupeError } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { memoryRaftStorage, replayRaft, restoreRaft } from '@troupe/strategies/consensus'
 import { type ReplicaGroupStatus, type ReplicaGroups, replicaGroups } from '@troupe/strategies/replication'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'

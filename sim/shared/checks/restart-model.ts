@@ -1,4 +1,4 @@
-import { power } from '@troupe/core/internal'
+import { power } from '@troupe/core/internal/kernel'
 
 /** Limits and waits of restarts. */
 export interface RestartModelOptions {

@@ -1,6 +1,6 @@
 /** Overloads entities, and checks that a refused ask has had no effect, and that the others keep their order (law 20). */
 import { AskError } from '@troupe/core'
-import { isOverloaded } from '@troupe/core/internal'
+import { isOverloaded } from '@troupe/core/internal/kernel'
 import type { SimulatedNode, World } from '@troupe/testkit'
 
 const HANDLER_MS = 30

@@ -1,4 +1,4 @@
-import { firstUidOf } from '@troupe/core/internal'
+import { firstUidOf } from '@troupe/core/internal/network'
 import type { HistoryEvent } from '@troupe/testkit'
 import { type DialNote, firstIdOf, type LinkNote, runOf, type StallNote } from './link-notes.ts'
 

@@ -1,5 +1,5 @@
 import type { Clock, ClusterLease, Random } from '@troupe/core'
-import { type MemoryLease, memoryLease } from '@troupe/core/hooks/internal'
+import { type MemoryLease, memoryLease } from '@troupe/core/internal/network'
 import type { SimulatedNode } from '@troupe/testkit'
 
 /** Creates the lease of a run. */

@@ -1,6 +1,6 @@
 import { type Actor, type ActorSystem, actor, oneForOne, protocol } from '@troupe/core'
 import { type Consumer, consumer, type DeliveryLog, diskDeliveryLog, producer } from '@troupe/core/cluster'
-import { memoryDeliveryLog } from '@troupe/core/hooks/internal'
+import { memoryDeliveryLog } from '@troupe/core/internal/network'
 import type { Checker, HistoryEvent, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 
 interface Order {

@@ -1,5 +1,5 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import {
   type ReplicaGroup,
   type ReplicaGroupOptions,

@@ -1,6 +1,6 @@
 /** Durable messages and alarms that wait for a handler, and an operator who moves them to the dead letters at any time. */
 import { type ActorSystem, actor, type Protocol, protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { type Entities, entities, entity, query } from '@troupe/data'
 import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 

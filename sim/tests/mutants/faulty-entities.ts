@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { spawnedActor } from '@troupe/core/internal'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import type { PackedPoll, PackedReport, PackedShown } from '../../../packages/data/src/entities/format/following.ts'
 import {
   type PackedRequest,

@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
 import { promisify } from 'node:util'
 import { FileInUseError, TroupeError } from '@troupe/core'
-import { fileMode } from '@troupe/core/internal'
+import { fileMode } from '@troupe/core/internal/kernel'
 import { nodeDisk } from '@troupe/core/node-disk'
 import {
   type BackupSummary,

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { UnknownOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { parseSeed } from '@troupe/testkit/internal'
 import { UsageError } from './printer.ts'
 

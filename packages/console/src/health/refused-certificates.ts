@@ -1,5 +1,5 @@
 /** A refused certificate looks like lost nodes. The remedies for those, such as a restore, would harm a cluster whose data are intact. */
-import type { CertificateRefusal } from '@troupe/core/internal'
+import type { CertificateRefusal } from '@troupe/core/internal/network'
 import type { KeyspaceView } from '@troupe/data/internal'
 import type { Fault, FaultKind } from './fault.ts'
 import { keyspacesOf, type Survey } from './survey.ts'

@@ -1,6 +1,6 @@
 // [slow]
 import { protocol } from '@troupe/core'
-import { internalsOf, statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal/operations'
 import { entities, entity, keyspace, MultiWriter, store } from '@troupe/data'
 import { replicaGroup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'

@@ -15,7 +15,7 @@ import {
   type SystemEvent,
   traceWith,
 } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import type { Tracer } from '../kernel/diagnostics/tracing.ts'

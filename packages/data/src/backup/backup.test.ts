@@ -1,6 +1,6 @@
 // [slow] [release]
 import { protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'

@@ -4,7 +4,8 @@
  */
 
 import { type ActorSystem, AskError } from '@troupe/core'
-import { checkOptions, is, retry } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { retry } from '@troupe/core/internal/operations'
 import { untilKept } from '../dropped/node.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { localData } from '../local/local-data.ts'

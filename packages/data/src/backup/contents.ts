@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { neverRefused } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
 import { runningGroups } from '@troupe/strategies/internal'
 import { untilKept } from '../dropped/node.ts'
 import { groupList } from '../groups/group-list.ts'

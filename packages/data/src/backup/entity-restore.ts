@@ -1,6 +1,7 @@
 /** Reads one entity from a backup, and sends it to the node that runs it. `entities/region/restores.ts` is the other side. */
 import { type ActorSystem, AskError, extension, InvalidOptionError, ReplyError } from '@troupe/core'
-import { checkOptions, is, retry } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { retry } from '@troupe/core/internal/operations'
 import { entityTypesOf } from '../entities/api/types.ts'
 import { packAlarm } from '../entities/format/alarm.ts'
 import { SUFFIX_LENGTH } from '../entities/format/placed-keys.ts'

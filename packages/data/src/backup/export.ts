@@ -1,4 +1,4 @@
-import { DataCodec, temporalTypeOf } from '@troupe/core/internal'
+import { DataCodec, temporalTypeOf } from '@troupe/core/internal/network'
 import { entityAt } from '../entities/format/region-protocol.ts'
 import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/format/row-keys.ts'

@@ -3,7 +3,7 @@
  * A backup omits the rows that these would delete after a restore. Each shard is read in the order of its keys, so the row of an entity
  * precedes those of its collections and events.
  */
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, eventNumberOf, eventRow, keyOf, partsOfRow, stateRow } from '../entities/format/row-keys.ts'
 import { EventLog } from '../entities/row/event-log.ts'

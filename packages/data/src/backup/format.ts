@@ -11,7 +11,8 @@
  */
 
 import { InvalidOptionError } from '@troupe/core'
-import { checksum, DataCodec, NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
+import { checksum, DataCodec } from '@troupe/core/internal/network'
 import { pagesOf, type SavedPage, unpackPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
 import { groupLabel, groupNamed } from '../shards/group-marks.ts'

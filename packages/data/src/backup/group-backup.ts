@@ -1,6 +1,6 @@
 /* The replica groups in the backup of a store. Each is captured after the snapshot of the rows, so it has every write that those refer to. */
 import type { ActorSystem } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { retry } from '@troupe/core/internal/operations'
 import { type GroupState, GroupUnavailableError, operatorOf, runningGroups } from '@troupe/strategies/internal'
 import { groupList } from '../groups/group-list.ts'
 import { BackupError, EngineError } from '../rows/errors.ts'

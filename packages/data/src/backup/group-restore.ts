@@ -6,7 +6,7 @@
  * 3. Each group that runs gets its state. The others stay listed, and so never start empty.
  */
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { type GroupState, offerChunks, operatorOf } from '@troupe/strategies/internal'
 import { groupList } from '../groups/group-list.ts'
 import { BackupError } from '../rows/errors.ts'

@@ -1,5 +1,5 @@
 import { type Disk, InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, NewerFormatError } from '@troupe/core/internal'
+import { checkOptions, is, NewerFormatError } from '@troupe/core/internal/kernel'
 import { keyspacesIn, MARKER } from '../embedded/folder/node-record.ts'
 import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'

@@ -10,7 +10,8 @@
  */
 
 import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
-import { checkOptions, is, neverRefused, retry } from '@troupe/core/internal'
+import { checkOptions, is, neverRefused } from '@troupe/core/internal/kernel'
+import { retry } from '@troupe/core/internal/operations'
 import type { Growth } from '../embedded/host/growth.ts'
 import { isGettingShards } from '../embedded/placement/first-shards.ts'
 import type { Replication } from '../embedded/replication/replication.ts'

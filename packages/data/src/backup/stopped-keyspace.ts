@@ -1,5 +1,5 @@
 import { type Disk, DiskFailedError, type DiskLock, FileInUseError } from '@troupe/core'
-import { NewerFormatError, toError } from '@troupe/core/internal'
+import { NewerFormatError, toError } from '@troupe/core/internal/kernel'
 import {
   type Damage,
   historyOf,

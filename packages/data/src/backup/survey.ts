@@ -1,5 +1,5 @@
 import type { ActorSystem, Protocol, Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 import type { Trace } from '../embedded/folder/traces.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { BackupError } from '../rows/errors.ts'

@@ -8,7 +8,7 @@
  * A type that programs open is deleted only if its data is lost. Their nodes then create it again, empty.
  */
 import { type ActorSystem, type AskOptions, type Protocol, protocol, type Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 import { catalog, type DeletedType } from '../embedded/folder/catalog.ts'
 import { type DeletionReport, notStored, stillOpen } from './dropped-types.ts'
 

@@ -1,6 +1,6 @@
 // [slow]
 import { AskError, protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { PrimaryBackup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import test from 'ava'

@@ -1,6 +1,6 @@
 /* A dropped type is a keyspace or entity type that the store has, but that the program of this node does not open. */
 import { type ActorSystem, type AskOptions, type Cancellable, InvalidOptionError } from '@troupe/core'
-import { internalsOf, logRetry, type StatusPart, statusParts } from '@troupe/core/internal'
+import { internalsOf, logRetry, type StatusPart, statusParts } from '@troupe/core/internal/operations'
 import { JOINING_MS } from '../embedded/folder/witness.ts'
 import type { DroppedType, DroppedView } from '../shards/views.ts'
 

@@ -1,6 +1,6 @@
 // [slow]
 import { protocol } from '@troupe/core'
-import { readinessOf, statusParts } from '@troupe/core/internal'
+import { readinessOf, statusParts } from '@troupe/core/internal/operations'
 import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { World } from '@troupe/testkit'
 import test from 'ava'

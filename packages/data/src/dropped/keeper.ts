@@ -1,5 +1,6 @@
 import { type ActorSystem, type AskOptions, actor, alwaysResume, type Disk } from '@troupe/core'
-import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/core/internal'
+import { neverRefused, nodeOf, Serial } from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { type Catalog, catalog, type StoredType } from '../embedded/folder/catalog.ts'
 import { nodeFolderOf } from '../embedded/folder/node-folder.ts'
 import type { NodeRecord } from '../embedded/folder/node-record.ts'

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Extension, extension, type TableMembershipOptions } from '@troupe/core'
-import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
-import { backoffMs, NewerFormatError } from '@troupe/core/internal'
+import { backoffMs, NewerFormatError } from '@troupe/core/internal/kernel'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal/network'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { isLease, Scheduler } from './scheduler.ts'

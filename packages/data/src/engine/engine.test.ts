@@ -1,7 +1,7 @@
 // [slow]
 import { actor, createSystem, protocol } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import { memoryTransport } from '@troupe/transport-memory'

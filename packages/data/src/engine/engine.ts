@@ -1,5 +1,5 @@
 import type { ActorSystem, TableMembershipOptions } from '@troupe/core'
-import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal/network'
 import type {
   Batch,
   BatchResult,

@@ -1,6 +1,6 @@
 import { actor, protocol } from '@troupe/core'
 import { reachableServices, singleton, topic, topics } from '@troupe/core/cluster'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'

@@ -3,14 +3,8 @@
  * committed. The write that saves the effects of a call also deletes the call, so no outage is long enough to repeat it.
  */
 import { InvalidOptionError, type MessageName, type Payload, type Protocol } from '@troupe/core'
-import {
-  checkOptions,
-  DataCodec,
-  FrameTooLargeError,
-  is,
-  type OptionCheck,
-  requireOptions,
-} from '@troupe/core/internal'
+import { checkOptions, FrameTooLargeError, is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { KeyspaceLimitError } from '../rows/errors.ts'
 import { MAX_VALUE_BYTES } from '../rows/limits.ts'
 import { keyFor } from './undo-ids.ts'

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, hash32 } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 

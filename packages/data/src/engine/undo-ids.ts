@@ -2,7 +2,7 @@
  * The undo of a workflow's step gets the `id` of that step, to find its effect. As an idempotency key, that id would make the undo a
  * duplicate of the step. So each request of the undo that has this id gets a suffix.
  */
-import { ContextValue } from '@troupe/core/hooks/internal'
+import { ContextValue } from '@troupe/core/internal/kernel'
 
 const undone = /* @__PURE__ */ new ContextValue<string>()
 

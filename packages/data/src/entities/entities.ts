@@ -1,14 +1,6 @@
 import { type ActorSystem, type AskOptions, type Disk, InvalidOptionError } from '@troupe/core'
-import {
-  checkOptions,
-  defined,
-  internalsOf,
-  is,
-  joinOnce,
-  neverRefused,
-  SystemStoppedError,
-  statusParts,
-} from '@troupe/core/internal'
+import { checkOptions, defined, is, neverRefused, SystemStoppedError } from '@troupe/core/internal/kernel'
+import { internalsOf, joinOnce, statusParts } from '@troupe/core/internal/operations'
 import { isRowsOption } from '../embedded/replicas/row-stores.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
-import { internalsOf, logRetry, Serial, type StatusPart, statusParts, storeActions } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry, type StatusPart, statusParts, storeActions } from '@troupe/core/internal/operations'
 import {
   eraseGroup,
   type GroupMarks,

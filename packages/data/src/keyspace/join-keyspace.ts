@@ -1,6 +1,6 @@
 import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
-import { NameTakenError } from '@troupe/core/hooks/internal'
-import { checkOptions, internalsOf, is, neverRefused, privateData, statusParts } from '@troupe/core/internal'
+import { checkOptions, is, NameTakenError, neverRefused } from '@troupe/core/internal/kernel'
+import { internalsOf, privateData, statusParts } from '@troupe/core/internal/operations'
 import { chooseDisk, clusterClockOf } from '@troupe/strategies/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'

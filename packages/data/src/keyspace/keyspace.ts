@@ -1,5 +1,5 @@
 import { type ActorSystem, type AskOptions, type Disk, InvalidOptionError, type Ref } from '@troupe/core'
-import { checkOptions, is, promiseAnswer } from '@troupe/core/internal'
+import { checkOptions, is, promiseAnswer } from '@troupe/core/internal/kernel'
 import type { BuiltInReplication } from '@troupe/strategies/internal'
 import { capacity } from '../embedded/capacity/capacity.ts'
 import type { Replication } from '../embedded/replication/replication.ts'

@@ -1,5 +1,5 @@
 // The strategies of a keyspace as users make them: `new Name(options)`.
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { type BuiltInReplication, isBuiltIn } from '@troupe/strategies/internal'
 import { consensus } from '../embedded/replication/consensus.ts'
 import { asynchronous, primaryBackup, synchronous } from '../embedded/replication/primary-backup.ts'

@@ -16,7 +16,7 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint'
 import { type ActorSystem, hash32, InvalidOptionError } from '@troupe/core'
-import { checkSystem } from '@troupe/core/internal'
+import { checkSystem } from '@troupe/core/internal/operations'
 import { type Entities, type EntitiesOptions, entities } from '../index.ts'
 import { Thread, type ThreadMessages, type ThreadRecord, thread } from './thread.ts'
 

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { isPageFull } from '../rows/limits.ts'
 import type { StoredRow } from '../rows/operations.ts'
 import { type KeyedRow, type PackedRow, packRow, unpackRow } from '../rows/row.ts'

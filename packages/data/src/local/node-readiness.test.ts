@@ -1,5 +1,5 @@
 // [slow]
-import { readinessOf } from '@troupe/core/internal'
+import { readinessOf } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { keyspace } from '../index.ts'

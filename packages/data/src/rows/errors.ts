@@ -1,7 +1,8 @@
 import { AskError, ReplyError, TroupeError } from '@troupe/core'
 import type { Terms } from './partition.ts'
 
-export { assert, BackupError } from '@troupe/core/internal'
+export { assert } from '@troupe/core/internal/kernel'
+export { BackupError } from '@troupe/core/internal/operations'
 
 /** The revision of a key differs from the required one. Nothing was changed. */
 export class RevisionConflictError extends TroupeError {

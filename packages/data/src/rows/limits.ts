@@ -1,5 +1,5 @@
 import { type DataCodec, InvalidOptionError } from '@troupe/core'
-import { FrameTooLargeError } from '@troupe/core/internal'
+import { FrameTooLargeError } from '@troupe/core/internal/kernel'
 import { KeyspaceLimitError } from './errors.ts'
 
 export const MIB: number = 1024 * 1024

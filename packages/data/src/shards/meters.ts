@@ -1,6 +1,6 @@
 import { type ActorSystem, type Clock, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
-import { diskFolders } from '@troupe/core/hooks/internal'
-import { logRetry } from '@troupe/core/internal'
+import { diskFolders } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { DiskView, Durations, RequestCounts } from './views.ts'
 
 const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]

@@ -8,7 +8,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { type ActorRef, internalsOf } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { sleep } from '../time/sleep.ts'
 
 interface Stopping {

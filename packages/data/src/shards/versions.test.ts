@@ -1,6 +1,6 @@
 // [slow]
 import { actor, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { keyspace, memoryEngine, store } from '../index.ts'

@@ -4,7 +4,7 @@
  * A release is a number here, and does not follow `package.json`: it rises with the first format that the previous release cannot read.
  */
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type Named, titleOf } from '../rows/errors.ts'
 
 /** The release whose formats this code writes. */

@@ -1,5 +1,6 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError, TroupeError } from '@troupe/core'
-import { type GroupActions, nodeOf, storeActions } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { type GroupActions, storeActions } from '@troupe/core/internal/operations'
 import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import type { JoinedKeyspace } from '../local/local-data.ts'

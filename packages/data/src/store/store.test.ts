@@ -1,5 +1,5 @@
 import { createSystem, InvalidOptionError, protocol } from '@troupe/core'
-import { NameTakenError } from '@troupe/core/hooks/internal'
+import { NameTakenError } from '@troupe/core/internal/kernel'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'

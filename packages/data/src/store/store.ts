@@ -1,5 +1,6 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
-import { checkOptions, checkSystem, internalsOf, is, statusParts, storeActions } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { checkSystem, internalsOf, statusParts, storeActions } from '@troupe/core/internal/operations'
 import { clusterClockOf, groupStore, isZone, setDefaultDisk, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'

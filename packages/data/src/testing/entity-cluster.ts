@@ -1,6 +1,6 @@
 import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type SystemEvent } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { entityTypesOf } from '../entities/api/types.ts'
 import type { RegionNode } from '../entities/region/region.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Disk, LogSink, Runtime } from '@troupe/core'
-import { readinessOf, statusParts } from '@troupe/core/internal'
+import { readinessOf, statusParts } from '@troupe/core/internal/operations'
 import { World } from '@troupe/testkit'
 import type { HostHealth } from '../embedded/host/protocol.ts'
 import { type Keyspace, type KeyspaceOptions, keyspace, type Store, type StoreOptions, store } from '../index.ts'

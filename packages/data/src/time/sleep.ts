@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 
 /** Waits on the clock of a system. It never resolves once that system has stopped. */
 export function sleep(system: Pick<ActorSystem, 'after'>, ms: number): Promise<void> {

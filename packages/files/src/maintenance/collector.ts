@@ -1,5 +1,5 @@
 import { type Actor, type ActorSystem, actor, type Protocol, protocol, type Ref } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { BlockStore, nodeOf } from '../blocks/block-store.ts'
 import { LivingStores } from '../blocks/living-stores.ts'
 import type { TaskHealth } from '../model/background.ts'

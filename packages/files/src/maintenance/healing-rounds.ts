@@ -1,5 +1,5 @@
 import type { ActorSystem, Context, Ref } from '@troupe/core'
-import { carriedMsOf, patiently } from '@troupe/core/internal'
+import { carriedMsOf, patiently } from '@troupe/core/internal/network'
 import { type BlockStore, nodeOf, type StoreReport } from '../blocks/block-store.ts'
 import { PUT_TIMEOUT_MS } from '../blocks/block-writer.ts'
 import type { Age, Blocks } from '../blocks/blocks.ts'

@@ -1,7 +1,7 @@
 // [slow]
 import { buffer } from 'node:stream/consumers'
 import { faultsOf } from '@troupe/console'
-import { readinessOf } from '@troupe/core/internal'
+import { readinessOf } from '@troupe/core/internal/operations'
 import { diskReserveBytes, store } from '@troupe/data'
 import { World } from '@troupe/testkit'
 import test from 'ava'

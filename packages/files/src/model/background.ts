@@ -1,6 +1,6 @@
 // The two rules of all background work: it yields to requests, and a lasting failure is a fault.
 import type { ActorSystem } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 
 /** A scan rests this many times as long as it has worked. */
 const REST = 3

@@ -1,5 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { type DeleteRequest, type Keyspace, RevisionConflictError } from '@troupe/data'
 import type { BlockId } from '../model/block.ts'
 import { FileSystemError } from '../model/file-system-error.ts'

@@ -1,4 +1,4 @@
-import type { RequestAdmission } from '@troupe/core/hooks/internal'
+import type { RequestAdmission } from '@troupe/core/internal/network'
 import { isPlain } from '../http-client/tagged-json.ts'
 import type { Exchange } from './exchange.ts'
 import { MAX_DEPTH, malformed } from './input.ts'

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util'
 import * as api from '@opentelemetry/api'
 import { actor, bounded, createSystem, forClients, protocol, relayed, traceWith } from '@troupe/core'
-import { WORK_OPTIONS } from '@troupe/core/internal'
+import { WORK_OPTIONS } from '@troupe/core/internal/network'
 import { entities, entitiesOf, entity, keyspace, query, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { cache, MemoryStore } from '@troupe/strategies/caching'

@@ -1,7 +1,7 @@
 import { IncomingMessage, type ServerResponse } from 'node:http'
 import { protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import type { WORK_OPTIONS } from '@troupe/core/internal'
+import type { WORK_OPTIONS } from '@troupe/core/internal/network'
 import { type AddOptions, queueOf, type RunInfo, type StartOptions, workflowsOf } from '@troupe/workflows'
 import { workflows } from '@troupe/workflows/client'
 import { z } from 'zod'

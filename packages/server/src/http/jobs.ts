@@ -1,7 +1,6 @@
 /** Reads the jobs that a request adds to a queue: their payloads, options and keys. */
 import { randomUUID } from 'node:crypto'
-import type { AdmittedRequest } from '@troupe/core/hooks/internal'
-import { JOB_OPTIONS, type RequestedJob } from '@troupe/core/internal'
+import { type AdmittedRequest, JOB_OPTIONS, type RequestedJob } from '@troupe/core/internal/network'
 import { AUTOMATIC_PREFIX, type ExposedType } from '@troupe/data/internal'
 import { fingerprintOf, malformed, payloadOf } from './input.ts'
 

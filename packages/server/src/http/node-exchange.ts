@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Server } from 'node:net'
-import { wrapEmit } from '@troupe/core/internal'
+import { wrapEmit } from '@troupe/core/internal/network'
 import { type Exchange, LINGER_MS, type ResponseHeaders, type ResponseStream } from './exchange.ts'
 
 /** Answers a request, or calls `next` for a path that is not its own. It also takes the request and the reply of Fastify. */

@@ -1,8 +1,9 @@
 /** Turns errors into problem details (RFC 9457). */
 import { STATUS_CODES } from 'node:http'
 import { type ActorSystem, AskError, type AskOutcome, ReplyError, TroupeError } from '@troupe/core'
-import { InternalError } from '@troupe/core/hooks/internal'
-import { AccessError, internalsOf, isOverloaded, isReplied, isRetryable, textsOf, toError } from '@troupe/core/internal'
+import { isOverloaded, isReplied, isRetryable, textsOf, toError } from '@troupe/core/internal/kernel'
+import { AccessError, InternalError } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { unmarked } from '@troupe/data/internal'
 import type { ResponseHeaders } from './exchange.ts'
 

@@ -4,7 +4,7 @@
  */
 import { createHmac, hash, scryptSync, timingSafeEqual } from 'node:crypto'
 import { type ActorSystem, actor, type Extension, extension, type Protocol, protocol, type Ref } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 
 /** The typed client uses a proof for half of this time. The rest is for its request, and for the skew of clocks. */
 const VALID_MS = 60_000

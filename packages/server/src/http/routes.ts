@@ -1,4 +1,4 @@
-import { JOB_OPTIONS, WORK_OPTIONS } from '@troupe/core/internal'
+import { JOB_OPTIONS, WORK_OPTIONS } from '@troupe/core/internal/network'
 import { SHARED_PATH } from '../http-client/shared-connection.ts'
 import { Problem } from './problems.ts'
 

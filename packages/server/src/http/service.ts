@@ -1,6 +1,6 @@
 import type { ActorSystem, AskOutcome, Visitor } from '@troupe/core'
-import type { AdmittedRequest, Arrival, RequestAdmission } from '@troupe/core/hooks/internal'
-import { isShared, warnLimited } from '@troupe/core/internal'
+import type { AdmittedRequest, Arrival, RequestAdmission } from '@troupe/core/internal/network'
+import { isShared, warnLimited } from '@troupe/core/internal/operations'
 import { type ExposedType, exposedType, problemOf as invalidMessage, isFinal, type Update } from '@troupe/data/internal'
 import { PROOF_TYPE } from '../http-client/shared-connection.ts'
 import { toJson } from '../http-client/tagged-json.ts'

@@ -1,7 +1,7 @@
 /** The subscriptions of HTTP clients, and the limits that keep one caller from harming the others. */
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
-import type { AdmittedRequest, Call } from '@troupe/core/hooks/internal'
-import { internalsOf } from '@troupe/core/internal'
+import type { AdmittedRequest, Call } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type ExposedType, type Position, Subscription, type Update } from '@troupe/data/internal'
 import { Problem } from './problems.ts'
 

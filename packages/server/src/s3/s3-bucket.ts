@@ -1,6 +1,7 @@
 import { unescape as decodePercents } from 'node:querystring'
 import { InvalidOptionError } from '@troupe/core'
-import { BackupError, is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
+import { BackupError } from '@troupe/core/internal/operations'
 import type { Bucket } from '@troupe/data'
 import { documentOf, requireEmpty, requireObject, S3Error, UnexpectedAnswerError } from './answers.ts'
 import { areCredentials, type S3CredentialProvider, type S3Credentials } from './credentials.ts'

@@ -1,6 +1,6 @@
 /** One process of the shop, with the settings of its environment. It reports when its store is ready, and whether it has a run. */
 import { createServer } from 'node:http'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { startServer } from '../index.ts'
 import { Shop } from './shop.ts'
 

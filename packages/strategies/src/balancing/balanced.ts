@@ -8,7 +8,7 @@ import {
   type Random,
   type Ref,
 } from '@troupe/core'
-import { promiseAnswer } from '@troupe/core/internal'
+import { promiseAnswer } from '@troupe/core/internal/kernel'
 import type { AnyProtocol } from '../relay.ts'
 import { type Askable, type Choices, Chooser, type OutcomeListener } from './chooser.ts'
 import { NoRouteesError } from './errors.ts'

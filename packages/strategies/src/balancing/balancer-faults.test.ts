@@ -1,5 +1,5 @@
 import { actor, alwaysRestart, createSystem, type Deferred, oneForOne, protocol, type Ref } from '@troupe/core'
-import { builtIn } from '@troupe/core/hooks/internal'
+import { builtIn } from '@troupe/core/internal/kernel'
 import { manualRuntime } from '@troupe/core/testing'
 import { patient } from '@troupe/core/testing/internal'
 import { slowTest } from '@troupe/test-tools/slow-suite'

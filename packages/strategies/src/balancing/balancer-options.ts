@@ -1,5 +1,5 @@
 import type { Protocol, Ref } from '@troupe/core'
-import { defined, is, requireOptions } from '@troupe/core/internal'
+import { defined, is, requireOptions } from '@troupe/core/internal/kernel'
 import { type KeyFinder, keyOfPayload } from './key-of-payload.ts'
 import { type QueueOptions, queueSettings } from './requests/request-queue.ts'
 import { HedgeDelay, type HedgeOptions } from './resilience/hedge-delay.ts'

@@ -11,7 +11,7 @@ import {
   type Ref,
   type Terminated,
 } from '@troupe/core'
-import { asRouter, captureContext, inFrontOf } from '@troupe/core/hooks/internal'
+import { asRouter, captureContext, inFrontOf } from '@troupe/core/internal/kernel'
 import { type AnyProtocol, orRefuse, refuse, refuseObserver, withRole } from '../relay.ts'
 import {
   type BalancerOptions,

@@ -1,5 +1,5 @@
 import { AskError, type AskOptions, type Clock, type Ref } from '@troupe/core'
-import { isRestarting, queuedFor, runUntraced, threadLoadOf } from '@troupe/core/hooks/internal'
+import { isRestarting, queuedFor, runUntraced, threadLoadOf } from '@troupe/core/internal/kernel'
 import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, type OptionCheck } from '@troupe/core/internal'
+import { checkOptions, type OptionCheck } from '@troupe/core/internal/kernel'
 
 /** Returns the key of a message, or undefined if it has none. A number or a bigint counts as its digits. */
 export type KeyFinder = (name: string, payload: unknown) => string | number | bigint | undefined

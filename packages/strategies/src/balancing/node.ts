@@ -12,20 +12,25 @@ import {
   type Supervision,
 } from '@troupe/core'
 import {
+  askingFor,
   asRouter,
   captureContext,
+  checkOptions,
+  defined,
   type EarlierQueue,
   Fifo,
   finishBeforeStop,
   hosted,
   inFrontOf,
+  is,
+  isOverloaded,
   isStopping,
   queuedFor,
   relayedByRouter,
   TrackedTell,
   throughQueue,
-} from '@troupe/core/hooks/internal'
-import { askingFor, checkOptions, defined, is, isOverloaded, waitingFor } from '@troupe/core/internal'
+  waitingFor,
+} from '@troupe/core/internal/kernel'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, dropTell, refuse, warnOfTell, withRole } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'

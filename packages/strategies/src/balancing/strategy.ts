@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 
 /** A target of requests, as strategies see it. */
 export interface Target {

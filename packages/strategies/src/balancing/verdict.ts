@@ -1,6 +1,5 @@
 import { ActorFailedError, type AskError, type AskFailureReason, ReplyError } from '@troupe/core'
-import { hasRunHandler, hasRunNoHandler, isDeclined } from '@troupe/core/hooks/internal'
-import { isOverloaded } from '@troupe/core/internal'
+import { hasRunHandler, hasRunNoHandler, isDeclined, isOverloaded } from '@troupe/core/internal/kernel'
 import { refusalOf } from '../relay.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 import type { CacheCause } from './cache-protocol.ts'
 import type { Loaded } from './cached.ts'
 import type { CacheId } from './ids.ts'

@@ -8,8 +8,7 @@ import {
   InvalidOptionError,
   type Protocol,
 } from '@troupe/core'
-import { builtIn, withReads } from '@troupe/core/hooks/internal'
-import { is } from '@troupe/core/internal'
+import { builtIn, is, withReads } from '@troupe/core/internal/kernel'
 import { answerLater } from '../relay.ts'
 import { type CacheOptions, checkCacheOptions } from './cache-options.ts'
 import { areKeys, CACHE_READS, Cache, localVersions, refuseMalformed } from './cache-protocol.ts'

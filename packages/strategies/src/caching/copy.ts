@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
-import { classTraitsOf, describeHidden, hasPrivateMembers } from '@troupe/core/hooks/internal'
-import { ActorRef } from '@troupe/core/internal'
+import { ActorRef } from '@troupe/core/internal/kernel'
+import { classTraitsOf, describeHidden, hasPrivateMembers } from '@troupe/core/internal/network'
 
 type Fields = Record<PropertyKey, unknown>
 

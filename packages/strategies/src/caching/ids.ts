@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 import type { Loadable, LoadedMany } from './cache-options.ts'
 
 /** A tag, or a key in the result of `loadMany`. A database returns numbers where a URL has strings, so `7` and `'7'` are the same. */

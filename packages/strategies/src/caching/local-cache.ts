@@ -1,6 +1,6 @@
 import type { Context, Deferred, Forwarded } from '@troupe/core'
-import { captureContext, currentAsk } from '@troupe/core/hooks/internal'
-import { warnLimited } from '@troupe/core/internal'
+import { captureContext, currentAsk } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { answerLater } from '../relay.ts'
 import { CacheEntries } from './cache-entries.ts'
 import { type CacheOptions, type Loader, versionOf } from './cache-options.ts'

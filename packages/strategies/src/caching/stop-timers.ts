@@ -1,5 +1,5 @@
 import { type Actor, actor, type Cancellable, type Context, protocol } from '@troupe/core'
-import { timeToStopMs } from '@troupe/core/hooks/internal'
+import { timeToStopMs } from '@troupe/core/internal/kernel'
 import type { CacheTimer } from './cache-protocol.ts'
 
 /** Longer than the stop of the cache may take, whose own limit counts. */

@@ -13,8 +13,7 @@ import {
   stopOnFailure,
   TroupeError,
 } from '@troupe/core'
-import { builtIn, inFrontOf, relay } from '@troupe/core/hooks/internal'
-import { is, requireOptions } from '@troupe/core/internal'
+import { builtIn, inFrontOf, is, relay, requireOptions } from '@troupe/core/internal/kernel'
 import { type AnyProtocol, refuse } from '../relay.ts'
 
 export interface ActivePassiveOptions<P> {

@@ -1,6 +1,5 @@
 import { type Actor, actor, alwaysResume, type Protocol, relayed, type Supervision, TroupeError } from '@troupe/core'
-import { builtIn, relay } from '@troupe/core/hooks/internal'
-import { checkOptions, is } from '@troupe/core/internal'
+import { builtIn, checkOptions, is, relay } from '@troupe/core/internal/kernel'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import type { AnyProtocol } from '../relay.ts'
 

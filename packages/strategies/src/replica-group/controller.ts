@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { isVoter } from '../consensus/raft/core/configuration.ts'
 import type { Leadership } from '../consensus/raft/core/leadership.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import type { Settings } from './options.ts'
 import { differingNode } from './status.ts'
 import { isOutdated } from './updates/version-control.ts'

@@ -1,5 +1,5 @@
 import { TroupeError } from '@troupe/core'
-import { markReplied } from '@troupe/core/internal'
+import { markReplied } from '@troupe/core/internal/kernel'
 
 /** The nodes of a replica group disagree, and an operator must decide. The request has had no effect. */
 export class GroupConflictError extends TroupeError {

@@ -1,6 +1,14 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
-import { builtIn, currentAsk, explainTimeout, type OutputRequest, withReads } from '@troupe/core/hooks/internal'
-import { type Handler, toError, warnLimited } from '@troupe/core/internal'
+import {
+  builtIn,
+  currentAsk,
+  explainTimeout,
+  type Handler,
+  type OutputRequest,
+  toError,
+  withReads,
+} from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { Client, type ClientMessages, type Reply } from '../consensus/raft/client.ts'
 import type { MemberRef } from '../consensus/raft/group.ts'
 import { GroupConflictError, GroupFullError } from './errors.ts'

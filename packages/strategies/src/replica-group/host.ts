@@ -1,5 +1,5 @@
 import { type ActorSystem, type Context, DiskFullError, type Handlers, InvalidOptionError } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import { ConversionError, StateVersionError } from '../consensus/raft/state-version.ts'
 import { type BootstrapStep, bootstrapStep, firstView, takesRequests } from './bootstrap.ts'

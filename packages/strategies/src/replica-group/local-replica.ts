@@ -1,5 +1,6 @@
 import { type ActorSystem, type Context, DiskFailedError, type DiskFullError } from '@troupe/core'
-import { assert, internalsOf, logRetry, toError } from '@troupe/core/internal'
+import { assert, toError } from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
 import { HistoryLostError } from '../consensus/raft/errors.ts'

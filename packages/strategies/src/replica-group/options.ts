@@ -1,5 +1,5 @@
 import { type ActorSystem, type Disk, InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { chooseDisk } from '../durability.ts'
 import { checkStrategy, isBuiltIn, Majority, type ReplicationStrategy } from '../replication/strategy.ts'
 import { isZone } from '../topology.ts'

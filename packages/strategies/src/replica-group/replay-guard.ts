@@ -5,7 +5,7 @@
  * afterwards. The results are saved beside the log, so no write waits for them. Without the file, a replay is trusted.
  */
 import { type Context, type Disk, TroupeError } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { RaftCore } from '../consensus/raft/core/raft-core.ts'
 import type { EntryId } from '../consensus/raft/core/raft-log.ts'
 import type { RunningMember } from '../consensus/raft/raft.ts'

@@ -1,6 +1,6 @@
 // [slow]
 import { DiskFailedError } from '@troupe/core'
-import { readinessOf } from '@troupe/core/internal'
+import { readinessOf } from '@troupe/core/internal/operations'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { Asynchronous, Majority, PrimaryBackup, replicaGroup, Synchronous } from '../replication/index.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
-import { checkSystem, internalsOf, joinOnce, neverRefused, statusParts } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
+import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal/operations'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { frontOf, type ReplicaGroup } from './front.ts'
 import { Host } from './host.ts'

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Disk, type Extension, extension } from '@troupe/core'
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import { diskRaftStorage } from '../consensus/raft/storage/disk.ts'
 import { memoryRaftStorage } from '../consensus/raft/storage/memory.ts'
 import type { RaftStorage } from '../consensus/raft/storage.ts'

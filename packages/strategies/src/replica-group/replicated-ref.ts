@@ -1,6 +1,5 @@
 import type { AnyRef, AskOptions, MessageName, Payload, Ref, Reply } from '@troupe/core'
-import { LocalRef, REQUEST_ID } from '@troupe/core/hooks/internal'
-import { wrongId } from '@troupe/core/internal'
+import { LocalRef, REQUEST_ID, wrongId } from '@troupe/core/internal/kernel'
 
 /** The ref of a replicated actor on a node that has joined its group. */
 export interface ReplicatedRef<P> extends Ref<P> {

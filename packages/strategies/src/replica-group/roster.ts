@@ -1,5 +1,6 @@
 import { type Context, type Protocol, protocol, type Ref } from '@troupe/core'
-import { logRetry, patiently } from '@troupe/core/internal'
+import { patiently } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { SentDigests } from './comparison/comparison.ts'
 import type { OperatorMessages, SurveyedHost } from './operations/agent.ts'
 import type { FeedBatch } from './outputs/feeds.ts'

@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, type DiskLock, FileClosedError } from '@troupe/core'
-import { checkFormat } from '@troupe/core/hooks/internal'
-import { DataCodec, Serial } from '@troupe/core/internal'
+import { checkFormat, Serial } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { isKnownDurable, recordAt, recordOf } from '../consensus/raft/storage/file-record.ts'
 import { EntriesDamagedError } from './errors.ts'
 import type { EntryStorage } from './kept-entries.ts'

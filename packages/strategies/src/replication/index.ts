@@ -1,4 +1,4 @@
-export { query } from '@troupe/core/internal'
+export { query } from '@troupe/core/internal/kernel'
 export type { ReplicaGroup } from '../replica-group/front.ts'
 export {
   checkGroupBackup,

@@ -1,5 +1,5 @@
 import { type Context, oneForOne, type Supervision } from '@troupe/core'
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import { checkKey } from '../check-key.ts'
 import { EntriesDamagedError } from './errors.ts'
 

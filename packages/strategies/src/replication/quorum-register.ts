@@ -1,6 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol, type Ref } from '@troupe/core'
-import { builtIn } from '@troupe/core/hooks/internal'
-import { checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { builtIn, checkOptions, defined, is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 import { needingStorage } from '../durability.ts'
 import { answerLater } from '../relay.ts'
 import type { Guarantee } from './guarantee.ts'

@@ -1,5 +1,5 @@
 import { type AskError, InvalidOptionError, type Ref, TroupeError } from '@troupe/core'
-import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 
 /** Refs to replicas, or a function that is called at each operation, if they change. */
 export type Replicas<P> = readonly Ref<P>[] | (() => readonly Ref<P>[])

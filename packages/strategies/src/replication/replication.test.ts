@@ -8,7 +8,7 @@ import {
   type Ref,
   UnknownOptionError,
 } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { anyKey, anyText } from '@troupe/test-tools/any-character'
 import { anyValue } from '@troupe/test-tools/any-value'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'

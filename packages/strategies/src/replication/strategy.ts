@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Guarantee } from './guarantee.ts'
 
 /** Decides how many backups must have a write before it is acknowledged, and states the resulting guarantee. */

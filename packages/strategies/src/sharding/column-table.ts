@@ -10,7 +10,7 @@ import {
   type Ref,
   ReplyError,
 } from '@troupe/core'
-import { builtIn } from '@troupe/core/hooks/internal'
+import { builtIn } from '@troupe/core/internal/kernel'
 import { checkKey } from '../check-key.ts'
 import { answerLater } from '../relay.ts'
 import { refsOf } from './sharded.ts'

@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref } from '@troupe/core'
-import { asRouter, relay } from '@troupe/core/hooks/internal'
+import { asRouter, relay } from '@troupe/core/internal/kernel'
 import { checkKey } from '../check-key.ts'
 import { answerLater, orRefuse } from '../relay.ts'
 import { ownerIn, refsOf } from './sharded.ts'

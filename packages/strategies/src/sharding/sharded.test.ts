@@ -1,5 +1,5 @@
 import { actor, createSystem, InvalidOptionError, protocol } from '@troupe/core'
-import { onlyReads } from '@troupe/core/internal'
+import { onlyReads } from '@troupe/core/internal/kernel'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { query, replicaGroup, replicated } from '../replication/index.ts'

@@ -1,6 +1,5 @@
 import { type Actor, type AnyRef, actor, alwaysResume, InvalidOptionError, type Protocol, type Ref } from '@troupe/core'
-import { asRouter, relay, withReads } from '@troupe/core/hooks/internal'
-import { ActorRef, is, onlyReads, requireOptions } from '@troupe/core/internal'
+import { ActorRef, asRouter, is, onlyReads, relay, requireOptions, withReads } from '@troupe/core/internal/kernel'
 import { orRefuse } from '../relay.ts'
 import type { ShardingStrategy } from './strategy.ts'
 

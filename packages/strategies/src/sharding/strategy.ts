@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 
 /** Assigns keys to shards. A strategy is immutable: create another one for other shards. */
 export interface ShardingStrategy {

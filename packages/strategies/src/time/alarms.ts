@@ -1,6 +1,6 @@
 // The times and the options of `ctx.alarm`, which entities and replicated actors share.
 import { InvalidOptionError, type MessageName, type NameAccepting, type Payload } from '@troupe/core'
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import { Cron } from 'croner'
 import type { ClusterClock } from './cluster-clock.ts'
 

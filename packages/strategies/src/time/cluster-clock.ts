@@ -10,7 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000

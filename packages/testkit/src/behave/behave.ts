@@ -1,5 +1,5 @@
 import type { Actor, SpawnOptions } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { manualRuntime } from '@troupe/core/testing'
 import type { Alone, StandIn } from './alone.ts'
 import { Stage } from './stage.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Checker } from './checker.ts'
 import { byKey, eventsOf, type Operation, onKey, operations } from './history.ts'
 import { HistoryError } from './history-error.ts'

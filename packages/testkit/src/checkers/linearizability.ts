@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Checker, CheckResult } from './checker.ts'
 import { smallestConflict } from './conflict.ts'
 import { byKey, type HistoryEvent, type Operation, onKey, operations } from './history.ts'

@@ -1,4 +1,4 @@
-import { is, type OptionCheck } from '@troupe/core/internal'
+import { is, type OptionCheck } from '@troupe/core/internal/kernel'
 import type { CheckResult } from './checker.ts'
 import { byKey, eventsOf, type HistoryEvent, type Operation, onKey, operations } from './history.ts'
 

@@ -1,4 +1,4 @@
-import { checkOptions } from '@troupe/core/internal'
+import { checkOptions } from '@troupe/core/internal/kernel'
 import { canonical } from './canonical.ts'
 import type { Checker } from './checker.ts'
 import type { Operation } from './history.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { canonical } from './canonical.ts'
 import type { Checker, CheckResult } from './checker.ts'
 import { eventsOf, type HistoryEvent, type Operation, operations } from './history.ts'

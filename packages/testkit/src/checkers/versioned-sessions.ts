@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { asWritten } from '../json.ts'
 import type { Checker } from './checker.ts'
 import type { Operation } from './history.ts'

@@ -1,5 +1,6 @@
 // Examines a cluster after an event, without load.
-import { is, requireOptions, statusParts, statusVerdict, toError } from '@troupe/core/internal'
+import { is, requireOptions, toError } from '@troupe/core/internal/kernel'
+import { statusParts, statusVerdict } from '@troupe/core/internal/operations'
 import type { DrillContext } from './events.ts'
 import type { Instance } from './instance.ts'
 import type { Platform } from './platform.ts'

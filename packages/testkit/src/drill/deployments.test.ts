@@ -1,5 +1,5 @@
 // [slow]
-import { statusParts, statusVerdict } from '@troupe/core/internal'
+import { statusParts, statusVerdict } from '@troupe/core/internal/operations'
 import test from 'ava'
 import { drill } from './drill.ts'
 

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { WorkMeter } from './work-log.ts'
 

@@ -1,6 +1,6 @@
 // [slow]
 import { actor, InvalidOptionError, protocol, UnknownOptionError } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import test from 'ava'
 import { drill } from './drill.ts'
 import { DrillError } from './drill-error.ts'

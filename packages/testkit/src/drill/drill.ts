@@ -1,4 +1,4 @@
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import { callAny, countLost, remainingFaults } from './audit.ts'
 import { DrillError } from './drill-error.ts'
 import { checkDrill, type DeploymentEvent, type DrillEvent, type DrillOptions } from './drill-options.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { AnyEvent, DrillOptions } from './drill-options.ts'
 import type { Platform } from './platform.ts'
 import type { DrillReport } from './report.ts'

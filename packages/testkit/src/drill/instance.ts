@@ -1,4 +1,4 @@
-import { internalsOf, readinessOf } from '@troupe/core/internal'
+import { internalsOf, readinessOf } from '@troupe/core/internal/operations'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 import type { DrillOptions } from './drill-options.ts'

@@ -1,4 +1,5 @@
-import { defects, toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { defects } from '@troupe/core/internal/operations'
 import { DEFAULT_DISK_MODEL } from '../simulation/disk/disk-model.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import { World } from '../simulation/world.ts'

@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { DrillOptions } from './drill-options.ts'
 import type { EventResult, StageName } from './events.ts'
 import type { Request } from './traffic.ts'

@@ -1,4 +1,4 @@
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import { causeOf } from '../simulation/open-loop.ts'
 import type { DrillOptions } from './drill-options.ts'
 import { type Instance, platformError } from './instance.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 

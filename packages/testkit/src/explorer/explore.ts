@@ -1,5 +1,5 @@
 import { type Clock, realRuntime, TroupeError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Coverage } from '../simulation/coverage.ts'
 import type { Run } from '../simulation/run.ts'
 import type { Scenario } from '../simulation/scenario.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Run } from '../simulation/run.ts'
 import { absences, type StoryOperation, storyOperations } from './story.ts'
 import { msWords, nemesisWords } from './wording.ts'

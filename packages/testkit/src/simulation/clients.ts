@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError, OfferError } from '@troupe/core'
-import { ServiceNotFoundError } from '@troupe/core/internal'
+import { ServiceNotFoundError } from '@troupe/core/internal/kernel'
 import { crashClass, stackOf } from './crash-class.ts'
 import { Operations } from './operations.ts'
 import type { Scenario } from './scenario.ts'

@@ -1,5 +1,5 @@
 import { AskError } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 
 /** Requests that arrive at a fixed rate, whether or not the earlier ones have been answered. */
 export interface Load {

@@ -1,5 +1,5 @@
 import { TroupeError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { HistoryEvent } from '../checkers/history.ts'
 
 /** Options of a recorded operation. */

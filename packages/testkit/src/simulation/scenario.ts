@@ -1,6 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
 import type { Checker } from '../checkers/checker.ts'
 import type { HistoryEvent } from '../checkers/history.ts'

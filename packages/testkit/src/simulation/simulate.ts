@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { isMessageFault, isNemesisOperation } from '../nemesis/check-nemesis.ts'
 import { REPEAT } from './event-loop.ts'
 import type { Run, SimulateOptions } from './run.ts'

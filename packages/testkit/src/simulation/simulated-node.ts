@@ -1,6 +1,6 @@
 import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { Dialect, WorkAtHand } from '@troupe/core/testing'
 import { createSystemSpeaking, DIALECT, workAtHand } from '@troupe/core/testing/internal'
 import type { Mistake } from '../nemesis/fault-options.ts'

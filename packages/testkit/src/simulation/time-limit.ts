@@ -1,4 +1,4 @@
-import { withoutIsolation } from '@troupe/core/hooks/internal'
+import { withoutIsolation } from '@troupe/core/internal/kernel'
 import { giveUpEncoding } from '@troupe/core/testing/internal'
 
 interface Script {

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { LinkModel, MessageFault, NetworkEvent } from '@troupe/transport-memory/simulated'
 import type { DiskAtlas } from './disk/disk-atlas.ts'
 import type { DiskModel } from './disk/disk-model.ts'

@@ -1,8 +1,9 @@
 /** The workflows and queues of a cluster, for pages and other clients. */
 import { AskError, type AskOptions, type Payload, type Protocol } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { refuseWorkOptions } from '@troupe/core/hooks/internal'
-import { checkSystem, onAbort, SystemStoppedError } from '@troupe/core/internal'
+import { onAbort, SystemStoppedError } from '@troupe/core/internal/kernel'
+import { refuseWorkOptions } from '@troupe/core/internal/network'
+import { checkSystem } from '@troupe/core/internal/operations'
 import { type EntityAskOptions, entities, type FollowedRef, type Live } from '@troupe/data/client'
 import type { RunInfo } from '../workflow/messages.ts'
 import type { Result, SignalName, WorkflowShape } from '../workflow/workflow.ts'

@@ -1,16 +1,7 @@
 import { type ActorSystem, AskError, type Caller, type Exposure, InvalidOptionError, TroupeError } from '@troupe/core'
-import type { Schema } from '@troupe/core/hooks/internal'
-import {
-  Attempt,
-  type FacadeRequest,
-  internalsOf,
-  is,
-  isReplied,
-  JOB_OPTIONS,
-  markReplied,
-  type RequestedJob,
-  requireOptions,
-} from '@troupe/core/internal'
+import { Attempt, is, isReplied, markReplied, requireOptions } from '@troupe/core/internal/kernel'
+import { type FacadeRequest, JOB_OPTIONS, type RequestedJob, type Schema } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { entitiesOf } from '@troupe/data'
 import { JobError, JobQueueFullError } from '../queue/errors.ts'
 import { joinedQueues, type Queue } from '../queue/queue.ts'

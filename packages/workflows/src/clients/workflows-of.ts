@@ -9,17 +9,9 @@ import {
   type Protocol,
   TroupeError,
 } from '@troupe/core'
-import type { Schema } from '@troupe/core/hooks/internal'
-import {
-  checkOptions,
-  clientUid,
-  type Facade,
-  type FacadeRequest,
-  internalsOf,
-  is,
-  markReplied,
-  requireOptions,
-} from '@troupe/core/internal'
+import { checkOptions, is, markReplied, requireOptions } from '@troupe/core/internal/kernel'
+import { clientUid, type Facade, type FacadeRequest, type Schema } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type EntityRef, entitiesOf } from '@troupe/data'
 import { AUTOMATIC_PREFIX } from '@troupe/data/internal'
 import { type RunError, WorkflowError } from '../workflow/errors.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 
 /** Without a running step or entity job, their phase of the stop ends before this time, and no worker returns. */
 const DELAY_MS = 20

@@ -1,5 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import { Attempt, assert, renewed } from '@troupe/core/internal'
+import { Attempt, assert, renewed } from '@troupe/core/internal/kernel'
 import type { EntityRef } from '@troupe/data'
 import { type Next, type Outcome, outcomeTuple } from './format.ts'
 import {

@@ -1,4 +1,5 @@
-import { checkOptions, copyState, is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
+import { copyState } from '@troupe/core/internal/operations'
 import type { EntityRef } from '@troupe/data'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import { isText } from '../options.ts'

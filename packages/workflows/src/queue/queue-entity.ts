@@ -1,5 +1,5 @@
 import { type Handlers, protocol } from '@troupe/core'
-import { requireOptions } from '@troupe/core/internal'
+import { requireOptions } from '@troupe/core/internal/kernel'
 import { type Entity, type EntityRef, entity, finishing } from '@troupe/data'
 import { encodeJob } from '../codec.ts'
 import { isText } from '../options.ts'

@@ -1,6 +1,6 @@
 // docs/queues.md, on virtual time.
 import { createSystem, InvalidOptionError } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { memoryEngine, store } from '@troupe/data'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, World, within } from '@troupe/testkit'

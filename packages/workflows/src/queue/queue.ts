@@ -7,17 +7,15 @@ import {
   hash32,
   InvalidOptionError,
 } from '@troupe/core'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import {
-  checkOptions,
   checkSystem,
   internalsOf,
-  is,
   isShared,
   joinOnce,
   privateData,
-  requireOptions,
   statusParts,
-} from '@troupe/core/internal'
+} from '@troupe/core/internal/operations'
 import { type Entities, type EntitiesOptions, type EntityRef, entities } from '@troupe/data'
 import { KeyReusedError, keyFor } from '@troupe/data/internal'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { renewed } from '@troupe/core/internal'
+import { renewed } from '@troupe/core/internal/kernel'
 import { FORGET_MS, type Restart, restartScheduler, type Work } from '@troupe/data/internal'
 import type { LeasedJob, Trial } from './messages.ts'
 

@@ -1,7 +1,7 @@
 // [slow]
 // Results, progress, cancellation, pauses, debouncing and the order of dead letters, on virtual time.
 import { createSystem } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { manualRuntime, within } from '@troupe/testkit'
 import test from 'ava'

@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { retry } from '@troupe/core/internal/operations'
 import type { Entities } from '@troupe/data'
 import { PARTITION_KEYS, type QueueMessages, type Settings, type StoredOptions } from './messages.ts'
 

@@ -1,16 +1,14 @@
 import { type ActorSystem, type Cancellable, InvalidOptionError } from '@troupe/core'
-import type { WorkSpan } from '@troupe/core/hooks/internal'
 import {
   checkOptions,
-  internalsOf,
   is,
-  logRetry,
   renewed,
   requireOptions,
   resumeTrace,
   runDetached,
-  warnLimited,
-} from '@troupe/core/internal'
+  type WorkSpan,
+} from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry, warnLimited } from '@troupe/core/internal/operations'
 import { type Entities, KeyspaceLimitError, store } from '@troupe/data'
 import { outsideOfShards } from '@troupe/data/internal'
 import { codec, encodeData } from '../codec.ts'

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Memory, protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
 import type { SuspectView } from '@troupe/data/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'

@@ -1,14 +1,7 @@
 import type { ActorSystem, Random } from '@troupe/core'
-import type { WorkSpan } from '@troupe/core/hooks/internal'
-import { lostClassIn } from '@troupe/core/hooks/internal'
-import {
-  type Attempt,
-  internalsOf,
-  NotSerializableError,
-  resumeTrace,
-  toError,
-  warnLimited,
-} from '@troupe/core/internal'
+import { type Attempt, NotSerializableError, resumeTrace, toError, type WorkSpan } from '@troupe/core/internal/kernel'
+import { lostClassIn } from '@troupe/core/internal/network'
+import { internalsOf, warnLimited } from '@troupe/core/internal/operations'
 import type { JobContext } from '@troupe/data'
 import { type Crashes, poisonError, RESUMED } from '@troupe/data/internal'
 import { withoutFunctions } from '../codec.ts'

@@ -1,4 +1,5 @@
-import { toError, warnLimited } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { RunHost } from './host.ts'
 import { REST_MS, semaphoreOf } from './semaphore.ts'
 

@@ -1,5 +1,5 @@
 import { hash32, InvalidOptionError, protocol } from '@troupe/core'
-import type { Attempt } from '@troupe/core/internal'
+import type { Attempt } from '@troupe/core/internal/kernel'
 import type { EntityContext, EntityRef } from '@troupe/data'
 import { hasThrown } from './attempt.ts'
 import { thrownError, WorkflowError } from './errors.ts'

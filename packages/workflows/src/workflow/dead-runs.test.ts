@@ -1,4 +1,4 @@
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import test from 'ava'
 import { begun, DAY, recorder } from '../testing/stage.ts'
 

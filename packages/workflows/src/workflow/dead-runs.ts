@@ -1,7 +1,7 @@
 // Lists the runs that wait for other code, and moves them to the dead letters. A dead run keeps all that it has, and `retry` brings it back.
 
 import { InvalidOptionError } from '@troupe/core'
-import { Carrier } from '@troupe/core/internal'
+import { Carrier } from '@troupe/core/internal/operations'
 import { type EachOptions, each, type Progress } from '../bulk.ts'
 import type { WaitingRuns } from '../views.ts'
 import { missingCodeOf } from './blocks.ts'

@@ -1,5 +1,5 @@
 import { TroupeError } from '@troupe/core'
-import { read } from '@troupe/core/internal'
+import { read } from '@troupe/core/internal/kernel'
 import { causeOf, cut, errorOf, explanationOf, FinalError, rebuilt, type SavedError, savedError } from '../thrown.ts'
 
 const MAX_WRAPPERS = 4

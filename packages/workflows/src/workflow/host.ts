@@ -1,5 +1,6 @@
 import { type ActorSystem, extension } from '@troupe/core'
-import { internalsOf, onAbort } from '@troupe/core/internal'
+import { onAbort } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import type { Entities } from '@troupe/data'
 import { clusterRelease, type Permit } from '@troupe/data/internal'
 import { each } from '../bulk.ts'

@@ -1,7 +1,7 @@
 // Finds runs by their indexes, without loading them.
 
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { EntityListOptions, EntityOptions } from '@troupe/data'
 import type { RunHost } from './host.ts'
 import { infoOf, PHASES, phaseOf, type RunInfo, type RunPhase, type RunState, type RunStatus } from './messages.ts'

@@ -1,7 +1,7 @@
 // Finds the runs that wait at a sleep or a wait which the code no longer has. No signal may ever come, so nothing else would wake them.
 
 import type { Cancellable } from '@troupe/core'
-import { internalsOf, logRetry, warnLimited } from '@troupe/core/internal'
+import { internalsOf, logRetry, warnLimited } from '@troupe/core/internal/operations'
 import { type Entry, History } from './history.ts'
 import type { RunHost } from './host.ts'
 import type { RunState } from './messages.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { copyState } from '@troupe/core/internal'
+import { copyState } from '@troupe/core/internal/operations'
 import { actionOf, filterOf, firstOf, type Operations, progressOf, requireFilter } from '../operations.ts'
 import type { RunSummary, RunTrouble, RunView } from '../views.ts'
 import { discardRuns, waitingRunsOf } from './dead-runs.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, extension, InvalidOptionError } from '@troupe/core'
-import { checkOptions, internalsOf, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal'
+import { checkOptions, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { checkBackoff, isText } from '../options.ts'
 import { isFinal, type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { awaits, type Entry, encode, type History } from './history.ts'

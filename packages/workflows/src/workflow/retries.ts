@@ -1,4 +1,5 @@
-import { toError, warnLimited } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { EntityContext } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import { ATTEMPTS } from './attempt.ts'

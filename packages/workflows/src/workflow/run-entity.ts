@@ -1,5 +1,5 @@
 import { type Handlers, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type Entity, type EntityContext, type EntityRef, entity, finishing, job } from '@troupe/data'
 import { each } from '../bulk.ts'
 import { scheduleHandlers } from '../schedule.ts'

@@ -1,5 +1,5 @@
 import type { Deferred, Handlers } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
 import { hashOf } from '../codec.ts'
 import { disagreement, functionError, lostHistoryError, lostUndoError, versionError } from './blocks.ts'

@@ -1,5 +1,5 @@
 // [slow]
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import test from 'ava'
 import { fail, never, Stage } from '../testing/stage.ts'
 

@@ -1,4 +1,4 @@
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { EntityContext, JobContext } from '@troupe/data'
 import { PERMIT, type Permit } from '@troupe/data/internal'
 import type { RunMessages } from './messages.ts'

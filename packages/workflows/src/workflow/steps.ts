@@ -1,4 +1,5 @@
-import { Attempt, logRetry } from '@troupe/core/internal'
+import { Attempt } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { EntityContext, JobContext } from '@troupe/data'
 import { PERMIT, type Permit, RESUMED, undoing } from '@troupe/data/internal'
 import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'

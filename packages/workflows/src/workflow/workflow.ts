@@ -1,5 +1,5 @@
 import type { MessageName, Payload, Protocol, Reply } from '@troupe/core'
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import type { Omissible } from '../omissible.ts'
 import type { Backoff } from '../options.ts'
 

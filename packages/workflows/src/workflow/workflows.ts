@@ -1,13 +1,6 @@
 import { type ActorSystem, AskError, type AskOptions, InvalidOptionError, type Payload } from '@troupe/core'
-import {
-  checkOptions,
-  checkSystem,
-  internalsOf,
-  is,
-  joinOnce,
-  requireOptions,
-  statusParts,
-} from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
+import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal/operations'
 import {
   type Entities,
   type EntitiesOptions,

@@ -1,5 +1,5 @@
 import { AskError, actor, type DeadLetterReason, type LateReply, protocol, type Ref, stopOnFailure } from '@troupe/core'
-import { isReplied } from '@troupe/core/internal'
+import { isReplied } from '@troupe/core/internal/kernel'
 import type { Dialect } from '@troupe/core/testing'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { memoryNetwork } from '@troupe/transport-memory'

@@ -1,5 +1,5 @@
 // [slow]
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { keyspace, store } from '../../index.ts'

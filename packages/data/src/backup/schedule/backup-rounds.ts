@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 import { type ClusterClock, clusterClockOf, nextTime, type Repetition } from '@troupe/strategies/internal'
 import { droppedTypesOf } from '../../dropped/node.ts'
 import { groupList } from '../../groups/group-list.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { retry } from '@troupe/core/internal'
+import { retry } from '@troupe/core/internal/operations'
 import { BackupError } from '../../rows/errors.ts'
 import type { Archive } from './archive.ts'
 import { type Bucket, bucketError, isFinal, isS3mini, type S3miniBucket, textOf, type UploadedPart } from './bucket.ts'

@@ -1,5 +1,5 @@
 /** The contract of a bucket's client, and the meaning of its failures. */
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import { BackupError } from '../../rows/errors.ts'
 
 /**

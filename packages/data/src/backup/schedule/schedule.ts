@@ -8,7 +8,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { internalsOf, is, requireOptions, retry, statusParts, toError, warnLimited } from '@troupe/core/internal'
+import { is, requireOptions, toError } from '@troupe/core/internal/kernel'
+import { internalsOf, retry, statusParts, warnLimited } from '@troupe/core/internal/operations'
 import { clusterClockOf, type Repetition, scheduleProblemOf } from '@troupe/strategies/internal'
 import { groupList } from '../../groups/group-list.ts'
 import { HELD, localData } from '../../local/local-data.ts'

@@ -1,5 +1,5 @@
 import type { Clock } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import { BackupError } from '../../rows/errors.ts'
 import { groupLabel } from '../../shards/group-marks.ts'
 import { type BackupHead, BackupReader, checked } from '../format.ts'

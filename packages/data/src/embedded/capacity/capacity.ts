@@ -1,5 +1,5 @@
 import { type ActorSystem, type Extension, extension, type Memory, type MemoryUse } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import type { MemoryBudget } from '../../rows/files/memory-budget.ts'
 import { type Footprint, sumOf } from './footprint.ts'
 

@@ -1,5 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import { logRetry, neverRefused } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Digest } from '../../rows/operations.ts'
 import { groupName, isMoving, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, AskOptions, Context, Ref } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { RowStore } from '../../rows/table.ts'
 import type { BusyNode } from '../../shards/offload.ts'

@@ -1,5 +1,6 @@
 import { type ActorSystem, type Extension, extension, type Member } from '@troupe/core'
-import { internalsOf, nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { WorkerWitness } from '../folder/witness.ts'
 import { liveMembers } from './hosts.ts'
 

@@ -1,5 +1,7 @@
 import { type ActorSystem, type AskError, type Protocol, protocol, type Ref } from '@troupe/core'
-import { nodeOf, warnLimited, withLag } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { Clearance, ShardListener } from '../../shards/shards.ts'
 
 /** A node registers this when it or another node has the first job or slow handler of an entity type. */

@@ -1,5 +1,5 @@
 import type { Member } from '@troupe/core'
-import { firstUidOf } from '@troupe/core/internal'
+import { firstUidOf } from '@troupe/core/internal/network'
 import { nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { SetAsideStatus, SlowMove } from '../../shards/status.ts'
 import type { Shortage } from '../capacity/capacity.ts'

@@ -1,6 +1,6 @@
 // [slow] [release]
 import type { LogSink } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import { World } from '@troupe/testkit'
 import test from 'ava'

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { type Named, titleOf } from '../../rows/errors.ts'
 
 /** The periodic steps of a controller. Each completes the phrase "the controller cannot". */

@@ -1,5 +1,5 @@
 import type { ActorSystem, Ref } from '@troupe/core'
-import { neverRefused } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
 import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
 import type { Clearance } from '../../shards/shards.ts'

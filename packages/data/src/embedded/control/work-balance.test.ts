@@ -1,6 +1,6 @@
 // [slow] [release]
 import { protocol, SeededRandom } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { entities, entity, store } from '../../index.ts'

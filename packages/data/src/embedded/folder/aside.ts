@@ -1,5 +1,5 @@
 import type { Clock, Disk } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import type { RowFolder } from '../../rows/files/row-file.ts'
 import type { SetAsideStatus } from '../../shards/status.ts'
 import { RecordFile } from './record-file.ts'

@@ -16,7 +16,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { internalsOf, logRetry, neverRefused, nodeOf, Serial } from '@troupe/core/internal'
+import { neverRefused, nodeOf, Serial } from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import type { Terms } from '../../rows/partition.ts'
 import { type GroupMark, groupLabel, groupNamed } from '../../shards/group-marks.ts'

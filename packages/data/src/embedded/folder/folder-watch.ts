@@ -1,5 +1,6 @@
 import { type ActorSystem, type Disk, FileInUseError } from '@troupe/core'
-import { internalsOf, logRetry, Serial, toError } from '@troupe/core/internal'
+import { Serial, toError } from '@troupe/core/internal/kernel'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import type { Locks } from './locks.ts'
 import { numberIn } from './log-range.ts'
 import type { NodeFolder } from './node-folder.ts'

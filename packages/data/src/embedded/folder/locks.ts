@@ -1,5 +1,5 @@
 import type { Disk, DiskLock } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 
 /** Begins the use of the files that a lock guards. @returns a function that ends it */
 type Use = () => () => Promise<void>

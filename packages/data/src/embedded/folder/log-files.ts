@@ -1,5 +1,5 @@
 import { type Disk, type DiskFile, FileClosedError } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import { defectOfListed, type LogDefect, type LogRange, NO_FILES, numberIn, rangeFile, rangeIn } from './log-range.ts'
 import type { RecordFile } from './record-file.ts'

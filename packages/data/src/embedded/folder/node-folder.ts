@@ -1,5 +1,5 @@
 import { type ActorSystem, type Disk, DiskFullError, extension, FileInUseError } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import { CorruptFolderError, KeyspaceFolderError } from '../../rows/errors.ts'
 import { type DiskMeter, diskMeterOf } from '../../shards/meters.ts'
 import { Asides } from './aside.ts'

@@ -1,5 +1,5 @@
 import { FileInUseError, type Logger } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import type { Locks } from './locks.ts'

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import { nodeDisk } from '@troupe/core/node-disk'
 import test from 'ava'
 import { CorruptFolderError } from '../../rows/errors.ts'

@@ -1,5 +1,6 @@
 import { type Disk, FileNotFoundError } from '@troupe/core'
-import { checksum, DataCodec, NewerFormatError, Serial } from '@troupe/core/internal'
+import { NewerFormatError, Serial } from '@troupe/core/internal/kernel'
+import { checksum, DataCodec } from '@troupe/core/internal/network'
 import { CorruptFolderError } from '../../rows/errors.ts'
 import { isUnreadable, lacksResources } from './watched-disk.ts'
 

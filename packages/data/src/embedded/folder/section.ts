@@ -1,5 +1,5 @@
 import { type ActorSystem, type Disk, DiskFullError, type Logger } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import { sharedRaftLog } from '@troupe/strategies/consensus'
 import type { LogGroups } from '@troupe/strategies/internal'
 import { assert, type Named, titleOf } from '../../rows/errors.ts'

@@ -6,7 +6,7 @@ import {
   FileNotFoundError,
   type OpenOptions,
 } from '@troupe/core'
-import { isShortage } from '@troupe/core/internal'
+import { isShortage } from '@troupe/core/internal/kernel'
 import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { CorruptFolderError } from '../../rows/errors.ts'
 

@@ -8,7 +8,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { nodeOf, Serial } from '@troupe/core/internal'
+import { nodeOf, Serial } from '@troupe/core/internal/kernel'
 import type { Terms } from '../../rows/partition.ts'
 import { clusterRelease } from '../../shards/cluster-release.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'

@@ -1,5 +1,5 @@
 import type { AskError, Ref } from '@troupe/core'
-import { internalsOf, statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal/operations'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Context } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { groupName, nodesOf } from '../../shards/shard-map.ts'
 import { Bootstrap } from '../control/bootstrap.ts'
 import { ControlledViews, MapEditor } from '../control/control-group.ts'

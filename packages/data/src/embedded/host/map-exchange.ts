@@ -1,5 +1,5 @@
 import type { Ref } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { KeyspaceOptionsError } from '../../rows/errors.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { describeOutdated, hasJoinedBefore, isOutdatedHost } from '../../shards/versions.ts'

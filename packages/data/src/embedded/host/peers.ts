@@ -1,5 +1,5 @@
 import type { Context, Member, Ref } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { withLag } from '@troupe/core/internal/network'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { isOutdatedHost } from '../../shards/versions.ts'

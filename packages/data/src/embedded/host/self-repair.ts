@@ -1,4 +1,4 @@
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { type CorruptFolderError, titleOf } from '../../rows/errors.ts'
 import { type Group, groupName, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'

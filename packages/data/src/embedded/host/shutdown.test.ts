@@ -1,5 +1,5 @@
 // [slow]
-import { internalsOf, statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { ASK } from '../../testing/simulated.ts'

@@ -1,5 +1,5 @@
 import type { Deferred } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal'
+import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { titleOf } from '../../rows/errors.ts'
 import {
   type Group,

@@ -1,4 +1,4 @@
-import { power } from '@troupe/core/internal'
+import { power } from '@troupe/core/internal/kernel'
 import type { Load } from '../../rows/operations.ts'
 import type { ShardLoad } from '../placement/snapshot.ts'
 

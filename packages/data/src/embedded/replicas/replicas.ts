@@ -1,5 +1,5 @@
 import type { ActorSystem, ChildFailed, Context, Disk, Ref } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { memoryRaftStorage, type RaftStorage, type ViewStore } from '@troupe/strategies/consensus'
 import { type ClusterClock, DivergedError, HistoryLostError, ResultsDifferError } from '@troupe/strategies/internal'
 import { assert, type Named, titleOf } from '../../rows/errors.ts'

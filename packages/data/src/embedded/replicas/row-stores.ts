@@ -1,6 +1,6 @@
 import { type ActorSystem, type Disk, type Extension, extension } from '@troupe/core'
-import { diskFolders } from '@troupe/core/hooks/internal'
-import { internalsOf } from '@troupe/core/internal'
+import { diskFolders } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { FileRows } from '../../rows/files/file-rows.ts'
 import { LmdbFolder } from '../../rows/files/lmdb-folder.ts'
 import { DEFAULT_BUDGET_BYTES, MemoryBudget } from '../../rows/files/memory-budget.ts'

@@ -1,5 +1,6 @@
 import type { Actor, ActorSystem, Ref } from '@troupe/core'
-import { checkOptions, is, nodeOf, withLag } from '@troupe/core/internal'
+import { checkOptions, is, nodeOf } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
 import {
   type ConfigurationChange,
   type MemberChange,

@@ -1,5 +1,6 @@
 import { type Actor, type ActorSystem, InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, withLag } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'

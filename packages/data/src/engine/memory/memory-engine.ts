@@ -1,5 +1,5 @@
 import { type ActorSystem, type Clock, InvalidOptionError, type TableMembershipOptions } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { BTree } from '../../rows/b-tree.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'

@@ -1,4 +1,4 @@
-import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal/network'
 import { CURRENT, UNNAMED } from '../../shards/versions.ts'
 import { AWAITED_MS, type Heartbeat, type Leases, type NodeLease } from '../engine.ts'
 

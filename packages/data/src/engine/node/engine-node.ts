@@ -7,8 +7,9 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { Deferrals, NameTakenError } from '@troupe/core/hooks/internal'
-import { type ActorRef, internalsOf, logRetry, statusParts } from '@troupe/core/internal'
+import { type ActorRef, NameTakenError } from '@troupe/core/internal/kernel'
+import { Deferrals } from '@troupe/core/internal/network'
+import { internalsOf, logRetry, statusParts } from '@troupe/core/internal/operations'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'

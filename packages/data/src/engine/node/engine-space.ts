@@ -1,4 +1,5 @@
-import { logRetry, SystemStoppedError } from '@troupe/core/internal'
+import { SystemStoppedError } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../../rows/errors.ts'
 import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'

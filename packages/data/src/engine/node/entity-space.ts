@@ -1,4 +1,4 @@
-import { logRetry, warnLimited } from '@troupe/core/internal'
+import { logRetry, warnLimited } from '@troupe/core/internal/operations'
 import { EngineError, titleOf } from '../../rows/errors.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'
 import type { Clearance, ShardListener } from '../../shards/shards.ts'

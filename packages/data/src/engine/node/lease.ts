@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
 import { type Breakers, breakersOf } from '../breakers.ts'

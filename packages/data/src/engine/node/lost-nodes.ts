@@ -1,4 +1,4 @@
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { Lease } from './lease.ts'
 
 /** The pauses before each check. The database may notice the end of a process a moment later than this node. */

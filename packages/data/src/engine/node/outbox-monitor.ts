@@ -1,5 +1,5 @@
 /** Reports the calls that stay in the outbox: in the status, to consoles and in the log. */
-import { logRetry, statusParts } from '@troupe/core/internal'
+import { logRetry, statusParts } from '@troupe/core/internal/operations'
 import type { OutboxBacklog, OutboxView } from '../../shards/views.ts'
 import { type Backlog, RELAYS } from '../engine.ts'
 import { Queue, type Queued } from '../queue.ts'

@@ -1,5 +1,5 @@
 import type { ActorSystem, Member, Peer } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { isOutdatedPeer } from '../../shards/versions.ts'
 import type { Engine, Leases, NodeLease } from '../engine.ts'
 import { type LoadReport, reportIn } from '../placement/load-report.ts'

@@ -1,5 +1,7 @@
 import { actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
-import { logRetry, nodeOf, withLag } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { Named } from '../../rows/errors.ts'
 import { hostProtocolId, refusalOf, type Storage, type StorageCheck } from '../../shards/storage.ts'
 import type { Lease } from './lease.ts'

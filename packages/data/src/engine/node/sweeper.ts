@@ -1,4 +1,4 @@
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { Lease } from './lease.ts'
 
 /** A node deletes the old changes of one keyspace in this time, of each in turn. */

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
-import type { Deferred, MemberChanges, Renewal } from '@troupe/core/hooks/internal'
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
+import type { Deferred, MemberChanges, Renewal } from '@troupe/core/internal/network'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, Settlement } from '../../rows/operations.ts'
 import type { GroupMark } from '../../shards/group-marks.ts'

@@ -5,7 +5,7 @@
  * registration or deletes it.
  */
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { EngineError } from '../../rows/errors.ts'
 import type { Queries } from './queries.ts'
 

@@ -1,6 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { projectOf } from '@troupe/core/hooks/internal'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is, projectOf } from '@troupe/core/internal/kernel'
 import { membershipOf } from '../breakers.ts'
 import type { Engine } from '../engine.ts'
 import { Outbox, POLL_MS } from '../outbox.ts'

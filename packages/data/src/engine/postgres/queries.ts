@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { logRetry, warnLimited } from '@troupe/core/internal'
+import { logRetry, warnLimited } from '@troupe/core/internal/operations'
 import { EngineError } from '../../rows/errors.ts'
 import { pause } from '../../time/sleep.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'

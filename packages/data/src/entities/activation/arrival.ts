@@ -1,7 +1,8 @@
 /* The first step of a request in its entity. A request that has been handled gets its first outcome, and any other one is queued. */
 
 import { InvalidOptionError } from '@troupe/core'
-import { DataCodec, markReplied } from '@troupe/core/internal'
+import { markReplied } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { KeyReusedError, ValueHash } from '@troupe/strategies/internal'
 import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'

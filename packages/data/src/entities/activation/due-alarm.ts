@@ -1,4 +1,4 @@
-import { backoffMs, toError } from '@troupe/core/internal'
+import { backoffMs, toError } from '@troupe/core/internal/kernel'
 import { DEFAULT_RETRY, type GivenUp, slotOf, timeAfter } from '@troupe/strategies/internal'
 import { poisonError } from '../crashes/poison.ts'
 import { type Alarm, type CrashRecord, isPlain } from '../format/alarm.ts'

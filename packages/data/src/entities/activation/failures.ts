@@ -1,5 +1,5 @@
 /* The steps of a message whose turn has failed, or has found no handler. */
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 import type { Failure } from '../format/outcome.ts'
 import { errorTextOf } from '../shard/dead-letters.ts'
 import { LENT_MS, lend } from '../shard/lending.ts'

@@ -1,6 +1,5 @@
 import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
-import type { Origin } from '@troupe/core/hooks/internal'
-import { markReplied } from '@troupe/core/internal'
+import { markReplied, type Origin } from '@troupe/core/internal/kernel'
 import { identityOf } from '../format/callers.ts'
 import { type Cursor, packShown } from '../format/following.ts'
 import { fail, failureOf, type Outcome } from '../format/outcome.ts'

@@ -1,6 +1,5 @@
 import type { Caller } from '@troupe/core'
-import type { Origin } from '@troupe/core/hooks/internal'
-import { isOverloaded } from '@troupe/core/internal'
+import { isOverloaded, type Origin } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import type { AskCounts, Repeatable } from '../api/derived-ids.ts'
 import type { Handler } from '../api/handlers.ts'

@@ -1,5 +1,5 @@
 // The section "Jobs and retries" of docs/entities.md.
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { job, query } from '../../index.ts'

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, internalsOf, onAbort, resumeTrace, runDetached, toError } from '@troupe/core/internal'
+import { Attempt, onAbort, resumeTrace, runDetached, toError } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { DEFAULT_RETRY, slotOf } from '@troupe/strategies/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
 import { holdMs, PROVEN_MS, RESUMED } from '../crashes/poison.ts'

@@ -1,4 +1,4 @@
-import type { Admission } from '@troupe/core/internal'
+import type { Admission } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { answerWhenSaved } from './commit.ts'

@@ -4,7 +4,7 @@
  *
  * Its write deletes it from the outbox, or marks it there as failed. That write also saves its id, for the copies that are in transit.
  */
-import { isRetryable } from '@troupe/core/internal'
+import { isRetryable } from '@troupe/core/internal/kernel'
 import type { Change, Settlement } from '../../rows/operations.ts'
 import { scopedId } from '../format/callers.ts'
 import { type Failure, NO_ANSWER, type Outcome } from '../format/outcome.ts'

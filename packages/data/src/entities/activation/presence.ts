@@ -1,5 +1,5 @@
 import type { Caller } from '@troupe/core'
-import { promiseOf } from '@troupe/core/hooks/internal'
+import { promiseOf } from '@troupe/core/internal/kernel'
 import type { EntityFollower } from '../api/entity.ts'
 import type { Handler } from '../api/handlers.ts'
 import { ROSTER_LEASE_MS, type RosterReport, type RosterSizes } from '../format/following.ts'

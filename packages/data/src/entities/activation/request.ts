@@ -1,6 +1,5 @@
 import type { Caller, Cancellable } from '@troupe/core'
-import { dueAskOf, type Origin } from '@troupe/core/hooks/internal'
-import { isReplied } from '@troupe/core/internal'
+import { dueAskOf, isReplied, type Origin } from '@troupe/core/internal/kernel'
 import { asFinal, type Failure, type Outcome, withFrames } from '../format/outcome.ts'
 import { type EntityRequest, isTracked, packRead, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { invitesRetry, type RequestId } from '../format/request-ids.ts'

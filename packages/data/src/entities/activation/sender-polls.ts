@@ -1,5 +1,5 @@
 /** Asks the senders of an entity which requests they may still retry, so that the entity can drop its other records. */
-import { withLag } from '@troupe/core/internal'
+import { withLag } from '@troupe/core/internal/network'
 import type { Deduplication, Session } from '../row/deduplication.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import type { Activation } from './activation.ts'

@@ -1,4 +1,4 @@
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 

@@ -4,8 +4,7 @@
  * name. Every run derives the same ids.
  */
 import { AskError } from '@troupe/core'
-import { attached } from '@troupe/core/hooks/internal'
-import { isReplied } from '@troupe/core/internal'
+import { attached, isReplied } from '@troupe/core/internal/kernel'
 import { derivedId } from '../format/request-ids.ts'
 
 /** The numbers of asks, by the path of their target and their name. */

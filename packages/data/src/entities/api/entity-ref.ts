@@ -1,15 +1,16 @@
 import type { AskError, AskOptions, Caller, MessageName, OfferOptions, Payload, Reply } from '@troupe/core'
 import {
+  type ActorRef,
   abortSignalOf,
   ClusterRef,
   callerIn,
   handOn,
   type Origin,
   type PendingAsk,
+  SystemStoppedError,
   type Watcher,
-} from '@troupe/core/hooks/internal'
-import type { ActorRef } from '@troupe/core/internal'
-import { SystemStoppedError, wrongId } from '@troupe/core/internal'
+  wrongId,
+} from '@troupe/core/internal/kernel'
 import { keyFor } from '../../engine/undo-ids.ts'
 import { HELD_MS } from '../../local/local-data.ts'
 import { pause } from '../../time/sleep.ts'

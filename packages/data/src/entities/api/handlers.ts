@@ -1,7 +1,6 @@
-import { withRole } from '@troupe/core/hooks/internal'
+import { withRole } from '@troupe/core/internal/kernel'
 
-export type { Role } from '@troupe/core/hooks/internal'
-export { type Handler, handlerOf, query, roleOf } from '@troupe/core/internal'
+export { type Handler, handlerOf, query, type Role, roleOf } from '@troupe/core/internal/kernel'
 
 /** The second argument of a job. */
 export interface JobContext {

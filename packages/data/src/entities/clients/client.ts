@@ -10,7 +10,8 @@ import {
   ReplyError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkOptions, checkSystem, is, ServiceNotFoundError, SystemStoppedError, wrongId } from '@troupe/core/internal'
+import { checkOptions, is, ServiceNotFoundError, SystemStoppedError, wrongId } from '@troupe/core/internal/kernel'
+import { checkSystem } from '@troupe/core/internal/operations'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'

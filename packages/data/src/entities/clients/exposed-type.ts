@@ -1,14 +1,7 @@
 import { type ActorSystem, AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
-import {
-  clientUid,
-  type Facade,
-  type FacadeRequest,
-  internalsOf,
-  isReplied,
-  markReplied,
-  type RequestedJob,
-  wrongId,
-} from '@troupe/core/internal'
+import { isReplied, markReplied, wrongId } from '@troupe/core/internal/kernel'
+import { clientUid, type Facade, type FacadeRequest, type RequestedJob } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { type EntityTypes, entityTypesOf } from '../api/types.ts'
 import { scopedId } from '../format/callers.ts'

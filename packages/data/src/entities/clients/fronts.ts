@@ -1,5 +1,6 @@
 import { actor, alwaysResume, type Context, type Deferred, relayed } from '@troupe/core'
-import { type ActorRef, askingFor, internalsOf, waitingFor } from '@troupe/core/internal'
+import { type ActorRef, askingFor, waitingFor } from '@troupe/core/internal/kernel'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { pause } from '../../time/sleep.ts'
 import type { EntityTypes } from '../api/types.ts'
 import type { ClientRequest } from '../format/gate-protocol.ts'

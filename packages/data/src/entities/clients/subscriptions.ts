@@ -1,8 +1,8 @@
 /** The subscriptions of clients, on their server. */
 
 import { type ActorSystem, type AskError, type Ref, relayed } from '@troupe/core'
-import { type Origin, refuse, SharedPayload, type Watcher } from '@troupe/core/hooks/internal'
-import type { ActorRef } from '@troupe/core/internal'
+import { type ActorRef, type Origin, refuse, type Watcher } from '@troupe/core/internal/kernel'
+import { SharedPayload } from '@troupe/core/internal/network'
 import type { Channel } from '../format/channel.ts'
 import { type PackedShown, unpackForClient } from '../format/following.ts'
 import type { ClientInbox } from '../format/gate-protocol.ts'

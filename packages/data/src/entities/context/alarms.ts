@@ -1,7 +1,7 @@
 /** Validates the alarms and jobs that an entity sets. */
 
 import { InvalidOptionError } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import {
   type AlarmTime,
   type AnyAlarmOptions,

@@ -6,8 +6,8 @@ import {
   type Protocol,
   type SubscribeOptions,
 } from '@troupe/core'
-import { NoMessageError } from '@troupe/core/hooks/internal'
-import { asDeclined, checkOptions, Forwarded, is, markReplied, spawnedActor } from '@troupe/core/internal'
+import { asDeclined, checkOptions, Forwarded, is, markReplied, NoMessageError } from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import {
   ALARM_OPTIONS,
   type AlarmTime,

@@ -1,6 +1,5 @@
 import { type Actor, alwaysRestart, type Context, type Supervision } from '@troupe/core'
-import { isHandlers } from '@troupe/core/hooks/internal'
-import { NewerFormatError, NoHandlersError } from '@troupe/core/internal'
+import { isHandlers, NewerFormatError, NoHandlersError } from '@troupe/core/internal/kernel'
 import type { Entity, EntityContext } from '../api/entity.ts'
 import { type AnyProtocol, Life } from '../runner/life.ts'
 import { behaviourOf, type Runner } from '../runner/runner.ts'

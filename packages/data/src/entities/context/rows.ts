@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'

@@ -1,7 +1,7 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
 import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
-import { abortSignalOf, type PendingAsk } from '@troupe/core/hooks/internal'
-import { ActorRef, Forwarded, onlyReads, spawnedActor, tellBy } from '@troupe/core/internal'
+import { ActorRef, abortSignalOf, Forwarded, onlyReads, type PendingAsk, tellBy } from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import { commitOutcome } from '../activation/commit.ts'
 import type { ContextAskOptions } from '../api/entity.ts'
 import { EntityRef } from '../api/entity-ref.ts'

@@ -5,7 +5,7 @@
  * back, and then runs apart from other interrupted work. Only crashes of such isolated runs lead to giving up. New work may be poison
  * too, so it waits during the run that decides. The owner of the work stores the counts.
  */
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 
 /** The crashes that have interrupted one piece of work in a row. */
 export interface Crashes {

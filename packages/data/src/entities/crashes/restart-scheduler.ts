@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
-import { backoffMs, renewed } from '@troupe/core/internal'
+import { backoffMs, renewed } from '@troupe/core/internal/kernel'
 import { PROVEN_MS, SUSPECT_CRASHES } from './poison.ts'
 
 /** Other suspects wait this long for a running one. It doubles with each crash, until it covers the time that the crash needs. */

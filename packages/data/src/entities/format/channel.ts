@@ -1,6 +1,6 @@
 import type { AnyRef } from '@troupe/core'
-import { type Association, type Origin, RemoteRef, RemoteReply, type SharedPayload } from '@troupe/core/hooks/internal'
-import { firstUidOf } from '@troupe/core/internal'
+import type { Origin } from '@troupe/core/internal/kernel'
+import { type Association, firstUidOf, RemoteRef, RemoteReply, type SharedPayload } from '@troupe/core/internal/network'
 
 /** The way back to a peer whose ask stays open, for values that precede the answer. It ends with the link of that ask. */
 export class Channel {

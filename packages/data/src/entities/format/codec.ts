@@ -1,4 +1,4 @@
-import type { Carrier } from '@troupe/core/internal'
+import type { Carrier } from '@troupe/core/internal/operations'
 import { MIB } from '../../rows/limits.ts'
 
 /** No row and no message is larger. The encoding of a value stops there, and each use has a lower limit of its own. */

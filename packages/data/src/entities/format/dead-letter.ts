@@ -1,5 +1,5 @@
 /** A durable message, an alarm or a job that has ended without being handled. It has a row of its own, from which it can be sent again. */
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { Change } from '../../rows/operations.ts'
 import { type Alarm, type PackedAlarm, packAlarm, unpackAlarm } from './alarm.ts'
 import { plainName } from './callers.ts'

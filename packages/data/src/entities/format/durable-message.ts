@@ -1,6 +1,6 @@
 /** A message from `ctx.tell` to an entity: in the sender's outbox, on the wire, and in the receiver's inbox. */
 import type { Caller } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { bytesOfChange } from '../../shards/shards.ts'
 import { plainName } from './callers.ts'
 import type { EntityCodec } from './codec.ts'

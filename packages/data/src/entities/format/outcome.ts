@@ -1,6 +1,16 @@
 import { AskError, type DeadLetterReason, ReplyError } from '@troupe/core'
-import { type AbandonReason, failFor, type Origin, refuse } from '@troupe/core/hooks/internal'
-import { isReplied, isRetryable, markReplied, read, textsOf, toError } from '@troupe/core/internal'
+import {
+  type AbandonReason,
+  failFor,
+  isReplied,
+  isRetryable,
+  markReplied,
+  type Origin,
+  read,
+  refuse,
+  textsOf,
+  toError,
+} from '@troupe/core/internal/kernel'
 import type { EntityCodec } from './codec.ts'
 
 /** The outcome of a request: its encoded answer, or a failure. */

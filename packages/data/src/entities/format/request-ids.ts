@@ -1,4 +1,5 @@
-import { DataCodec, isRetryable } from '@troupe/core/internal'
+import { isRetryable } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { assert } from '../../rows/errors.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import { plainId } from './callers.ts'

@@ -1,5 +1,5 @@
 /** Finds the parts of a user's value that would not be the same after a load. */
-import { ActorRef, NotSerializableError } from '@troupe/core/internal'
+import { ActorRef, NotSerializableError } from '@troupe/core/internal/kernel'
 import { ARRAY, bytesOf, DICTIONARY, kindOf, LEAF, MAP, OBJECT } from '@troupe/strategies/internal'
 
 export interface Survey {

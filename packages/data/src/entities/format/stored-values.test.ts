@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import test from 'ava'
 import * as fc from 'fast-check'
 import { query } from '../../index.ts'

@@ -13,8 +13,8 @@
  * A root without fields, such as an array, has no room for patches, and is copied like a message. A state is never such a root.
  */
 
-import { skipItem } from '@troupe/core/hooks/internal'
-import { ActorRef, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
+import { ActorRef, FrameTooLargeError, NotSerializableError } from '@troupe/core/internal/kernel'
+import { skipItem } from '@troupe/core/internal/network'
 import {
   DICTIONARY,
   type Flattening,

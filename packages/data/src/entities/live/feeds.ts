@@ -1,6 +1,6 @@
 import { AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
-import { SharedPayload } from '@troupe/core/hooks/internal'
-import { markReplied } from '@troupe/core/internal'
+import { markReplied } from '@troupe/core/internal/kernel'
+import { SharedPayload } from '@troupe/core/internal/network'
 import { StreamError } from '../../rows/errors.ts'
 import { identityOf } from '../format/callers.ts'
 import type { EntityCodec } from '../format/codec.ts'

@@ -1,6 +1,6 @@
 import { AskError, type TerminationReason } from '@troupe/core'
-import type { Watcher } from '@troupe/core/hooks/internal'
-import { logRetry } from '@troupe/core/internal'
+import type { Watcher } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import { pause } from '../../time/sleep.ts'
 import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
 import { pathOf } from '../format/region-protocol.ts'

@@ -1,5 +1,5 @@
 import type { Caller, Cancellable } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { sleep } from '../../time/sleep.ts'
 import { packReport, ROSTER_LEASE_MS, type RosterChange, unpackSizes } from '../format/following.ts'
 import type { Claim } from '../format/region-protocol.ts'

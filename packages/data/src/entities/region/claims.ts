@@ -1,5 +1,5 @@
 import type { Ref } from '@troupe/core'
-import { withLag } from '@troupe/core/internal'
+import { withLag } from '@troupe/core/internal/network'
 import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { ShardWork } from '../../shards/busy-time.ts'

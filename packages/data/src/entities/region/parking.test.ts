@@ -1,4 +1,4 @@
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { job } from '../../index.ts'

@@ -9,8 +9,8 @@ import {
   type Ref,
   type Supervision,
 } from '@troupe/core'
-import type { Origin } from '@troupe/core/hooks/internal'
-import { type ActorRef, spawnedActor } from '@troupe/core/internal'
+import type { ActorRef, Origin } from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import { isIn } from '../../rows/ownership.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { arrive } from '../activation/arrival.ts'

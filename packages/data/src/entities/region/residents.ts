@@ -1,5 +1,5 @@
-import { asGrace } from '@troupe/core/hooks/internal'
-import { internalsOf, type KeyedActor } from '@troupe/core/internal'
+import { asGrace } from '@troupe/core/internal/kernel'
+import { internalsOf, type KeyedActor } from '@troupe/core/internal/operations'
 import { BusyTime, type HotKey } from '../../shards/busy-time.ts'
 import { type DeadLettersView, type SuspectView, sumWaiting, type WaitingView } from '../../shards/views.ts'
 import { pause } from '../../time/sleep.ts'

@@ -1,5 +1,5 @@
 import type { AnyRef } from '@troupe/core'
-import type { ActorRef } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { SurvivalReport } from '../format/region-protocol.ts'

@@ -1,5 +1,5 @@
 import { AskError, type Cancellable } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { EntitySpace } from '../../engine/node/entity-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'
 import { OutboxMonitor } from '../../engine/node/outbox-monitor.ts'

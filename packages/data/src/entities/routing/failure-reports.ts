@@ -1,6 +1,6 @@
 import type { ActorSystem, DeadLetterReason } from '@troupe/core'
-import type { AbandonReason } from '@troupe/core/hooks/internal'
-import { type Carrier, SystemStoppedError, warnLimited } from '@troupe/core/internal'
+import { type AbandonReason, SystemStoppedError } from '@troupe/core/internal/kernel'
+import { type Carrier, warnLimited } from '@troupe/core/internal/operations'
 import { pathOf } from '../format/region-protocol.ts'
 import type { AttemptFailure, Outgoing, Pending } from './pending.ts'
 

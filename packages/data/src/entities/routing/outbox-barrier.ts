@@ -1,6 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import type { PendingAsk } from '@troupe/core/hooks/internal'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, type PendingAsk } from '@troupe/core/internal/kernel'
 import type { WaitingCalls } from '../../engine/outbox.ts'
 
 /** The delay between two look-ups for the same requests doubles within these limits. */

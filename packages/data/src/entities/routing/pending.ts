@@ -1,6 +1,5 @@
 import { type Caller, ReplyError } from '@troupe/core'
-import type { PendingAsk } from '@troupe/core/hooks/internal'
-import { RenewedMap, textsOf } from '@troupe/core/internal'
+import { type PendingAsk, RenewedMap, textsOf } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import { type Claim, MOVED, type Mode } from '../format/region-protocol.ts'
 

@@ -1,5 +1,5 @@
 import type { Cancellable } from '@troupe/core'
-import { RenewedMap } from '@troupe/core/internal'
+import { RenewedMap } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import type { Claim } from '../format/region-protocol.ts'
 import type { Pending } from './pending.ts'

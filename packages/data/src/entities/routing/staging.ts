@@ -1,4 +1,4 @@
-import { lagOf, patiently } from '@troupe/core/internal'
+import { lagOf, patiently } from '@troupe/core/internal/network'
 import type { Claim } from '../format/region-protocol.ts'
 import { isLargerThan } from '../format/values.ts'
 import type { Pending, Stage } from './pending.ts'

@@ -1,4 +1,4 @@
-import { renewed } from '@troupe/core/internal'
+import { renewed } from '@troupe/core/internal/kernel'
 import { assert } from '../../rows/errors.ts'
 import type { Change, Listing, Page } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { unpackSource } from '../format/durable-message.ts'

@@ -1,5 +1,5 @@
 import type { AnyRef, TerminationReason } from '@troupe/core'
-import type { ActorRef } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal/kernel'
 import { pathOf } from '../format/region-protocol.ts'
 import { LOW_WATER } from '../shard/eviction-cache.ts'
 import type { HostedType } from '../shard/hosted-type.ts'

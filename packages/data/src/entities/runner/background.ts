@@ -1,5 +1,5 @@
 import type { AnyRef } from '@troupe/core'
-import { onAbort } from '@troupe/core/internal'
+import { onAbort } from '@troupe/core/internal/kernel'
 import type { Declaration } from './declarations.ts'
 import type { Life } from './life.ts'
 

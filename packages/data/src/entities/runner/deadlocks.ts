@@ -1,4 +1,5 @@
-import { type ActorRef, spawnedActor } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import type { Activation } from '../activation/activation.ts'
 import { entityAt, packProbe } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'

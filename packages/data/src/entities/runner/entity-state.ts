@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, NewerFormatError, toError } from '@troupe/core/internal'
+import { checkOptions, is, NewerFormatError, toError } from '@troupe/core/internal/kernel'
 import { kindOf, LEAF, OBJECT, setField } from '@troupe/strategies/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { StateOptions } from '../api/entity.ts'

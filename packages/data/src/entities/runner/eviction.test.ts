@@ -1,7 +1,7 @@
 // [slow]
 // The law E10 of docs/entities.md: a program behaves the same with `idleMs: 1` as with an hour.
 import { actor, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { slowTest } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'

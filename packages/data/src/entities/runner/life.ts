@@ -1,5 +1,6 @@
 import { AskError, type Caller, type Context, InvalidOptionError } from '@troupe/core'
 import {
+  type ActorRef,
   attach,
   causeOfInterruption,
   inScopeOf,
@@ -7,8 +8,10 @@ import {
   NoMessageError,
   type Origin,
   promiseOf,
-} from '@troupe/core/hooks/internal'
-import { type ActorRef, StashFullError, spawnedActor, toError } from '@troupe/core/internal'
+  StashFullError,
+  toError,
+} from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import { dueTime } from '@troupe/strategies/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'

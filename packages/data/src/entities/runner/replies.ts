@@ -1,5 +1,6 @@
 import type { Deferred } from '@troupe/core'
-import { spawnedActor, toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'

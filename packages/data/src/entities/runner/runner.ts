@@ -1,6 +1,13 @@
 import { type AnyRef, type Caller, inspect } from '@troupe/core'
-import { askIn, type Origin } from '@troupe/core/hooks/internal'
-import { type ActorRef, backoffMs, markReplied, NewerFormatError, spawnedActor } from '@troupe/core/internal'
+import {
+  type ActorRef,
+  askIn,
+  backoffMs,
+  markReplied,
+  NewerFormatError,
+  type Origin,
+} from '@troupe/core/internal/kernel'
+import { spawnedActor } from '@troupe/core/internal/operations'
 import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
 import { answerNow, reject } from '../activation/commit.ts'

@@ -1,4 +1,4 @@
-import { textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
 import type { Change } from '../../rows/operations.ts'
 import type { DeadLettersView } from '../../shards/views.ts'
 import { changeOfLetter, type DeadReason, type DeadWork, decodeLetter, nameOfWork } from '../format/dead-letter.ts'

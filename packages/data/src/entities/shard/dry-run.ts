@@ -1,5 +1,5 @@
 import type { Clock } from '@troupe/core'
-import { isHandlers } from '@troupe/core/hooks/internal'
+import { isHandlers } from '@troupe/core/internal/kernel'
 import type { EntityContext, StateOptions } from '../api/entity.ts'
 import { copyOf } from '../format/values.ts'
 import type { HostedType } from './hosted-type.ts'

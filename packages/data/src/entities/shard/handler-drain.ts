@@ -1,4 +1,4 @@
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import type { ClaimedShard } from './claimed-shard.ts'
 import type { OutputGate } from './output-gate.ts'
 

@@ -1,6 +1,13 @@
 import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
-import type { Overload, RetryOptions } from '@troupe/core/hooks/internal'
-import { type Carrier, internalsOf, logRetry, retry, warnLimited } from '@troupe/core/internal'
+import type { Overload } from '@troupe/core/internal/kernel'
+import {
+  type Carrier,
+  internalsOf,
+  logRetry,
+  type RetryOptions,
+  retry,
+  warnLimited,
+} from '@troupe/core/internal/operations'
 import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'

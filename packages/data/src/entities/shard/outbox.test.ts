@@ -1,7 +1,7 @@
 // [slow] [release]
 // The laws of messages: E3 to E7 of docs/entities.md, and updates of the program.
 import { actor, protocol } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal/operations'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'

@@ -1,5 +1,4 @@
-import type { Origin } from '@troupe/core/hooks/internal'
-import { RenewedMap } from '@troupe/core/internal'
+import { type Origin, RenewedMap } from '@troupe/core/internal/kernel'
 import { Channel } from '../format/channel.ts'
 import type { EntityCodec } from '../format/codec.ts'
 import { answerWith, type Outcome } from '../format/outcome.ts'

@@ -1,5 +1,5 @@
 import type { Cancellable, Ref } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 import type { WaitingView } from '../../shards/views.ts'
 import type { Region } from '../format/region-protocol.ts'
 import type { ClaimedShard } from './claimed-shard.ts'

@@ -1,6 +1,6 @@
 /* The dead letters of an entity type, for the program and for consoles. `region/dead-letters.ts` is the other side. */
 import { AskError, InvalidOptionError, ReplyError } from '@troupe/core'
-import { copyState } from '@troupe/core/internal'
+import { copyState } from '@troupe/core/internal/operations'
 import { type DeadReason, decodeLetter, nameOfWork } from '../format/dead-letter.ts'
 import { decodePayload } from '../format/durable-message.ts'
 import { type LetterAction, MOVED } from '../format/region-protocol.ts'

@@ -1,5 +1,5 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
-import { neverRefused } from '@troupe/core/internal'
+import { neverRefused } from '@troupe/core/internal/kernel'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
 import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { answerDrain, type Draining, drainingProtocol } from '../../embedded/control/drains.ts'

@@ -1,5 +1,6 @@
 import { AskError, type AskOptions } from '@troupe/core'
-import { Attempt, checkOptions, is, type SavedActor, toError } from '@troupe/core/internal'
+import { Attempt, checkOptions, is, toError } from '@troupe/core/internal/kernel'
+import type { SavedActor } from '@troupe/core/internal/operations'
 import { capacity } from '../../embedded/capacity/capacity.ts'
 import { ALL_POSITIONS, MergedListing } from '../../keyspace/client/merged-listing.ts'
 import type { MergedPage } from '../../keyspace/client/pages.ts'

@@ -1,4 +1,4 @@
-import { FrameTooLargeError, NotSerializableError } from '@troupe/core/internal'
+import { FrameTooLargeError, NotSerializableError } from '@troupe/core/internal/kernel'
 import { slotOf } from '@troupe/strategies/internal'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB } from '../../rows/limits.ts'

@@ -1,5 +1,6 @@
 import { type Context, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
-import { DataCodec, textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { isTimeout } from '../../rows/errors.ts'
 import type { GetRequest, KeyspacePage, PageRequest, Row, Versioned } from '../../rows/keyspace-messages.ts'
 import { checkKey } from '../../rows/limits.ts'

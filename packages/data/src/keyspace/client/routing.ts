@@ -1,5 +1,5 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
-import { textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
 import type { ClusterClock } from '@troupe/strategies/internal'
 import type { Growth } from '../../embedded/host/growth.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'

@@ -1,5 +1,7 @@
 import { type ActorSystem, AskError, type AskOptions } from '@troupe/core'
-import { DataCodec, internalsOf, onAbort } from '@troupe/core/internal'
+import { onAbort } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
+import { internalsOf } from '@troupe/core/internal/operations'
 import { RevisionConflictError } from '../../rows/errors.ts'
 import type { Versioned } from '../../rows/keyspace-messages.ts'
 import { encodedValue } from '../../rows/limits.ts'

@@ -1,5 +1,5 @@
 import type { Context, Deferred } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import {
   clockNotChecked,
   KeyspaceLimitError,

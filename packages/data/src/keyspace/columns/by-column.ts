@@ -1,5 +1,5 @@
 import { type Clock, InvalidOptionError, type Ref } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import type {
   ColumnValue,

@@ -1,5 +1,5 @@
 import { createSystem, type Ref, ReplyError } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { slowTest, times } from '@troupe/test-tools/slow-suite'
 import { type Action, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
 import { checkLinearizable } from '@troupe/testkit/internal'

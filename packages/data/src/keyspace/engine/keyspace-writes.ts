@@ -1,4 +1,4 @@
-import { retry } from '@troupe/core/internal'
+import { retry } from '@troupe/core/internal/operations'
 import type { Database } from '../../engine/engine.ts'
 import type { EngineSpace } from '../../engine/node/engine-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'

@@ -1,5 +1,6 @@
 import type { Context, Ref } from '@troupe/core'
-import { backoffMs, nodeOf, patiently, withLag } from '@troupe/core/internal'
+import { backoffMs, nodeOf } from '@troupe/core/internal/kernel'
+import { patiently, withLag } from '@troupe/core/internal/network'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../../embedded/host/peers.ts'
 import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
 import { type Marks, revisionsBefore } from '../../embedded/replicas/revisions.ts'

@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { Refusal } from '../../embedded/host/identity/identity.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'

@@ -1,4 +1,4 @@
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import type { RowStore } from '../table.ts'
 import { type FileNode, FileTables } from './file-tables.ts'
 

@@ -1,5 +1,6 @@
 import { DiskFailedError, type Logger } from '@troupe/core'
-import { DataCodec, toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { MachineFiles, MachineOwner } from '@troupe/strategies/consensus'
 import { CorruptFileError } from '../corrupt-file.ts'
 import type { StoredRow } from '../operations.ts'

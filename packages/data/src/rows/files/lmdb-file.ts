@@ -1,4 +1,4 @@
-import { fileMode } from '@troupe/core/internal'
+import { fileMode } from '@troupe/core/internal/kernel'
 import type * as lmdb from 'lmdb'
 import { CorruptFileError, isShortage } from '../corrupt-file.ts'
 import { CheckedCommit, type Committed, EMPTY } from './pages/checked-commit.ts'

@@ -1,5 +1,6 @@
 import { DiskFailedError, DiskFullError } from '@troupe/core'
-import { checksum, DataCodec, ensurePrivateFolder, folderMode } from '@troupe/core/internal'
+import { ensurePrivateFolder, folderMode } from '@troupe/core/internal/kernel'
+import { checksum, DataCodec } from '@troupe/core/internal/network'
 import { isShortage } from '../corrupt-file.ts'
 import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
 import { PageCache } from './pages/page-cache.ts'

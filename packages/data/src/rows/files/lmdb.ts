@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { ensurePrivateFolder, is, requireOptions } from '@troupe/core/internal'
+import { ensurePrivateFolder, is, requireOptions } from '@troupe/core/internal/kernel'
 import { LmdbMissingError } from '../corrupt-file.ts'
 import type { RowStore } from '../table.ts'
 import { FileRows } from './file-rows.ts'

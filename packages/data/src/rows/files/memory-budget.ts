@@ -1,4 +1,4 @@
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 
 export const DEFAULT_BUDGET_BYTES: number = 64 * 1024 * 1024
 

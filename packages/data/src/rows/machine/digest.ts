@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { mixed } from '@troupe/core/hooks/internal'
+import { mixed } from '@troupe/core/internal/network'
 import type { BatchResult, Digest, DigestRequest, RowResult, StoredRow } from '../operations.ts'
 
 /** A page takes about 3 ms. */

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { ChangeRecord } from '../operations.ts'
 import { ordered, type Table } from '../table.ts'
 

@@ -1,4 +1,4 @@
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import { FileTables } from '../files/file-tables.ts'
 import { isPageFull } from '../limits.ts'

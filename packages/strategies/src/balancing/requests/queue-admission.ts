@@ -1,6 +1,5 @@
 import { AskError, type Context, type Deferred, relayed } from '@troupe/core'
-import { type DueAsk, LATER_WORK, overloadOf, type RequestContext } from '@troupe/core/hooks/internal'
-import { Admission } from '@troupe/core/internal'
+import { Admission, type DueAsk, LATER_WORK, overloadOf, type RequestContext } from '@troupe/core/internal/kernel'
 
 /** The time of an ask when it has entered a queue. */
 export type Arrival = Pick<DueAsk, 'timeoutMs' | 'roundTripMs'>

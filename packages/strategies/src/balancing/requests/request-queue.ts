@@ -1,5 +1,5 @@
 import type { Context, DeadLetterReason, TroupeError } from '@troupe/core'
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 import { dropTell } from '../../relay.ts'
 import { QueueClosedError, QueueFullError, QueueTimeoutError } from '../errors.ts'
 import type { Limits } from '../resilience/limits.ts'

@@ -1,5 +1,5 @@
 import type { Caller, Cancellable, Deferred } from '@troupe/core'
-import type { RequestContext } from '@troupe/core/hooks/internal'
+import type { RequestContext } from '@troupe/core/internal/kernel'
 import type { Member } from '../targets/member.ts'
 import type { Queued } from './priority-queue.ts'
 import type { Arrival, QueuedRequest } from './queue-admission.ts'

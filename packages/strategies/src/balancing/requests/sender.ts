@@ -1,15 +1,16 @@
 import { AskError, type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
 import {
+  askingFor,
   type Backlog,
   finishBeforeStop,
-  hasRoomFor,
-  hasWithdrawn,
-  isNodeDown,
   isStopping,
+  onAbort,
   relayedByRouter,
   tryTell,
-} from '@troupe/core/hooks/internal'
-import { askingFor, onAbort, waitingFor, warnLimited } from '@troupe/core/internal'
+  waitingFor,
+} from '@troupe/core/internal/kernel'
+import { hasRoomFor, isNodeDown } from '@troupe/core/internal/network'
+import { hasWithdrawn, warnLimited } from '@troupe/core/internal/operations'
 import { passOn } from '../../relay.ts'
 import type { BalancerParts, BalancerSettings } from '../balancer-options.ts'
 import { Chooser, type OutcomeListener } from '../chooser.ts'

@@ -1,4 +1,4 @@
-import { rejectTells } from '@troupe/core/hooks/internal'
+import { rejectTells } from '@troupe/core/internal/kernel'
 import { type Reporter, warnOfTell } from '../../relay.ts'
 
 /** Holds about a million small tells, or 128 MB of text. */

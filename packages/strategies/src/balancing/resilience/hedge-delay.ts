@@ -1,4 +1,4 @@
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 
 /** When a slow request is also sent to a second target. */
 export interface HedgeOptions {

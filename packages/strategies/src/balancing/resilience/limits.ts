@@ -1,4 +1,4 @@
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 
 /** Maximum numbers of requests of each priority, so that one priority cannot use up all resources. */
 export interface LimitOptions {

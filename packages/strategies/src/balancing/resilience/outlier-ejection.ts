@@ -1,4 +1,4 @@
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 import { rejectsUnusually, Streak, type Tally } from './rejections.ts'
 
 /** When a target with many errors gets no requests for a while. */

@@ -1,4 +1,4 @@
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 
 /** How many requests may be sent a second time. */
 export interface RetryBudgetOptions {

@@ -1,4 +1,4 @@
-import { checkOptions, defined, is, power } from '@troupe/core/internal'
+import { checkOptions, defined, is, power } from '@troupe/core/internal/kernel'
 
 /** How the share of a target grows when it returns. */
 export interface SlowStartOptions {

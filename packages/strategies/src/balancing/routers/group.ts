@@ -9,8 +9,7 @@ import {
   type Protocol,
   type Ref,
 } from '@troupe/core'
-import { asRouter, inFrontOf } from '@troupe/core/hooks/internal'
-import { requireOptions } from '@troupe/core/internal'
+import { asRouter, inFrontOf, requireOptions } from '@troupe/core/internal/kernel'
 import { type AnyProtocol, orRefuse, refuse, withRole } from '../../relay.ts'
 import { isStrategy } from '../strategy.ts'
 import type { WeightedTarget } from '../targets/member.ts'

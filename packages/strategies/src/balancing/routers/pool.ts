@@ -14,8 +14,17 @@ import {
   type Supervision,
   type Terminated,
 } from '@troupe/core'
-import { asRouter, hosted, inFrontOf, retire, type SharedQueue, threadingOf } from '@troupe/core/hooks/internal'
-import { defined, is, requireOptions } from '@troupe/core/internal'
+import {
+  asRouter,
+  defined,
+  hosted,
+  inFrontOf,
+  is,
+  requireOptions,
+  retire,
+  type SharedQueue,
+  threadingOf,
+} from '@troupe/core/internal/kernel'
 import { checkActor, supervisionOf } from '../../check-actor.ts'
 import { type AnyProtocol, refuse, withRole } from '../../relay.ts'
 import { isStrategy, tiesKeys } from '../strategy.ts'

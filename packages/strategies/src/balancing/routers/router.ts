@@ -10,14 +10,18 @@ import {
   type Ref,
 } from '@troupe/core'
 import {
+  askingFor,
   captureContext,
-  isNodeDown,
+  Forwarded,
+  is,
+  type OptionCheck,
   relay,
   relayedByRouter,
   type SharedQueue,
   threadLoadOf,
-} from '@troupe/core/hooks/internal'
-import { askingFor, Forwarded, is, type OptionCheck, waitingFor } from '@troupe/core/internal'
+  waitingFor,
+} from '@troupe/core/internal/kernel'
+import { isNodeDown } from '@troupe/core/internal/network'
 import { type AnyProtocol, passOn, refuse, refuseObserver, warnOfTell } from '../../relay.ts'
 import { Chooser } from '../chooser.ts'
 import { NoRouteesError, QueueClosedError, UnknownControlError } from '../errors.ts'

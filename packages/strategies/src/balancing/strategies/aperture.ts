@@ -1,5 +1,5 @@
 import { hash32, type Random } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { type BalancingStrategy, copyForZone, feedbackOf, type LoadReport, type Target } from '../strategy.ts'
 import { Seats } from './seats.ts'
 

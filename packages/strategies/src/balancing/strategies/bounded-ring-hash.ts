@@ -1,4 +1,4 @@
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Target } from '../strategy.ts'
 import { LeastConnections } from './least-connections.ts'

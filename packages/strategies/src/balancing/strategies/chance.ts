@@ -1,5 +1,5 @@
 import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
-import { checkOptions, type OptionCheck } from '@troupe/core/internal'
+import { checkOptions, type OptionCheck } from '@troupe/core/internal/kernel'
 
 /** The options of a strategy and its random numbers, which come from the actor that uses it. */
 export class Chance<O extends object> {

@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { is, power } from '@troupe/core/internal'
+import { is, power } from '@troupe/core/internal/kernel'
 import type { BalancingStrategy, Target } from '../strategy.ts'
 import { Chance } from './chance.ts'
 import { PerTarget } from './per-target.ts'

@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 import { checkKeyedOptions } from '../key-of-payload.ts'
 import type { BalancingStrategy, Feedback, Target } from '../strategy.ts'
 import { RoundRobin } from './round-robin.ts'

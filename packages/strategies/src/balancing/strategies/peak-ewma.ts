@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 import { type BalancingStrategy, MIN_SERVICE_MS, type Target } from '../strategy.ts'
 import { Chance } from './chance.ts'
 import { PerTarget } from './per-target.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 
 /** How many keys a balancer remembers with their last target, and for how long. */
 export interface AffinityOptions {

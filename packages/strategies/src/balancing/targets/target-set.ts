@@ -1,5 +1,5 @@
 import type { AnyRef, Context, Deferred, Protocol, Ref, Terminated } from '@troupe/core'
-import { defined, is, requireOptions } from '@troupe/core/internal'
+import { defined, is, requireOptions } from '@troupe/core/internal/kernel'
 import type { AnyProtocol } from '../../relay.ts'
 import type { Choices } from '../chooser.ts'
 import { type AvailabilityBounds, availableOf, changesAtMs, hasCapacity, isNewAndFull } from './health.ts'

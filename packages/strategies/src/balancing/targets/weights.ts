@@ -3,7 +3,7 @@
  * need no request that could be lost, and targets that are no nodes get no message that they do not know.
  */
 import { type AnyRef, actor, type Context, type Protocol } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
 
 export const Weights: Protocol<Record<never, never>> = { id: 'troupe.weights' }
 

@@ -10,8 +10,8 @@ import {
   relayed,
   type Terminated,
 } from '@troupe/core'
-import { builtIn, withReads } from '@troupe/core/hooks/internal'
-import { is, requireOptions, toError, warnLimited } from '@troupe/core/internal'
+import { builtIn, is, requireOptions, toError, withReads } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { answerLater, refuse } from '../../relay.ts'
 import { type CacheOptions, isVersion, type LoadedMany, versionOf } from '../cache-options.ts'
 import { areKeys, CACHE_READS, Cache, type CacheStats, type CacheWrite, refuseMalformed } from '../cache-protocol.ts'

@@ -1,6 +1,6 @@
 import type { Context } from '@troupe/core'
-import { finishRequests, stopsGracefully } from '@troupe/core/hooks/internal'
-import { warnLimited } from '@troupe/core/internal'
+import { finishRequests, stopsGracefully } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions, Loader } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'

@@ -1,4 +1,4 @@
-import type { currentAsk, RequestContext } from '@troupe/core/hooks/internal'
+import type { currentAsk, RequestContext } from '@troupe/core/internal/kernel'
 import type { Cached } from '../cached.ts'
 import type { Ticket } from '../stores/shared/shared-store.ts'
 import type { LoadCall } from './loads.ts'

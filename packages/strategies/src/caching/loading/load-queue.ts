@@ -1,6 +1,5 @@
 import type { Context } from '@troupe/core'
-import { RenewedSet } from '@troupe/core/hooks/internal'
-import { RenewedMap } from '@troupe/core/internal'
+import { RenewedMap, RenewedSet } from '@troupe/core/internal/kernel'
 import type { CacheOptions } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { Lateness } from './lateness.ts'

@@ -2,12 +2,13 @@ import { AskError, type Cancellable, type Context } from '@troupe/core'
 import {
   askTimeoutOf,
   captureContext,
+  RenewedMap,
   RenewedSet,
   type RequestContext,
   reportingHeldUp,
   runAsHandler,
-} from '@troupe/core/hooks/internal'
-import { RenewedMap, warnLimited } from '@troupe/core/internal'
+} from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { Loader, RunningLoad } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { CacheLoadTimeoutError } from '../errors.ts'

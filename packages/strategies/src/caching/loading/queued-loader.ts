@@ -1,6 +1,5 @@
 import type { Context } from '@troupe/core'
-import { askTimeoutOf } from '@troupe/core/hooks/internal'
-import { onAbort } from '@troupe/core/internal'
+import { askTimeoutOf, onAbort } from '@troupe/core/internal/kernel'
 import type { Loader } from '../cache-options.ts'
 import type { CacheTimer } from '../cache-protocol.ts'
 import { type LoadLimits, LoadQueue, type QueuedLoad } from './load-queue.ts'

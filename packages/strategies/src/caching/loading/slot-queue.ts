@@ -1,4 +1,4 @@
-import { RenewedMap } from '@troupe/core/internal'
+import { RenewedMap } from '@troupe/core/internal/kernel'
 
 /** In an overload, the oldest load gets one of so many slots, so that no key starves. */
 const OLDEST_EVERY = 10

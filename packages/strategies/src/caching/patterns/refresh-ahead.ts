@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { Cached } from '../cached.ts'
 import type { ReadStrategy, ReadVerdict } from './read-strategy.ts'
 

@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { Cached } from '../cached.ts'
 import type { ReadStrategy, ReadVerdict } from './read-strategy.ts'
 

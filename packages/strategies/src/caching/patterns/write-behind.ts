@@ -1,4 +1,4 @@
-import { backoffMs, checkOptions, is } from '@troupe/core/internal'
+import { backoffMs, checkOptions, is } from '@troupe/core/internal/kernel'
 import type { WriteStrategy } from './write-strategy.ts'
 
 /** How long writes are collected, how many may wait, and how failed ones are repeated. */

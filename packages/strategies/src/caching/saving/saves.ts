@@ -1,6 +1,5 @@
 import { AskError, type Cancellable, type Context, type Ref, relayed } from '@troupe/core'
-import { captureContext, type RequestContext, runAsHandler } from '@troupe/core/hooks/internal'
-import { backoffMs, RenewedMap } from '@troupe/core/internal'
+import { backoffMs, captureContext, RenewedMap, type RequestContext, runAsHandler } from '@troupe/core/internal/kernel'
 import type { CacheTimer } from '../cache-protocol.ts'
 import type { Cached } from '../cached.ts'
 import type { Invalidation } from '../distributed/messages.ts'

@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { warnLimited } from '@troupe/core/internal'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { CacheEntries } from '../cache-entries.ts'
 import type { CacheOptions } from '../cache-options.ts'
 import type { Count } from '../cache-protocol.ts'

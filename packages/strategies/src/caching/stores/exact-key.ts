@@ -1,4 +1,4 @@
-import { bytesOf, textOf } from '@troupe/core/hooks/internal'
+import { bytesOf, textOf } from '@troupe/core/internal/network'
 
 /**
  * The bytes of a key that has no UTF-8 form: UTF-8 replaces all lone surrogates by the same character.

@@ -1,6 +1,6 @@
 import { hash, randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { exactKey } from './exact-key.ts'
 import { ServerStore, type ServerStoreOptions, serverStoreChecks } from './server-store.ts'
 import { type ValueServer, VERSION, type Walk } from './shared/server-client.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, defined, is } from '@troupe/core/internal'
+import { checkOptions, defined, is } from '@troupe/core/internal/kernel'
 import { Adaptive } from '../eviction/adaptive.ts'
 import type { KeyPolicy } from '../eviction/key-policy.ts'
 import type { EvictionPolicy } from '../eviction/policy.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { invalidVictimError, KeySlots } from '../eviction/key-policy.ts'
 import { type EvictionPolicy, FIRST_SLOT } from '../eviction/policy.ts'
 import { grown } from '../eviction/slot-lists.ts'

@@ -1,5 +1,5 @@
 import { hash32, type Runtime, realRuntime } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import { exactKey, keyOf } from './exact-key.ts'
 import { Connection, type NodeCluster, type RedisClient, type Word } from './redis/connection.ts'
 import { COMMIT, PROBE, PROLONG, READ, type ScriptLease } from './redis/scripts.ts'

@@ -1,5 +1,6 @@
 import { type Runtime, realRuntime } from '@troupe/core'
-import { DataCodec, is, type OptionCheck } from '@troupe/core/internal'
+import { is, type OptionCheck } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { CircuitBreaker } from './shared/circuit-breaker.ts'
 import { ENTRY, ServerClient, type ValueServer, VERSION } from './shared/server-client.ts'
 import type { FailureListener, Versions } from './shared/versions.ts'

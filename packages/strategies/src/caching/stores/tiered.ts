@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import type { StoreOf } from '../cached.ts'
 import { MemoryStore } from './memory.ts'
 import type { MemoryStoreOptions } from './memory-options.ts'

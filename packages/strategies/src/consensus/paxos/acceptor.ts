@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { needingStorage } from '../../durability.ts'
 import { answerLater } from '../../relay.ts'
 import { type EntryStorage, KeptEntries, unlessEntriesAreWrong } from '../../replication/kept-entries.ts'

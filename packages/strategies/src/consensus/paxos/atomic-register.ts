@@ -1,6 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError, type Protocol, protocol } from '@troupe/core'
-import { builtIn } from '@troupe/core/hooks/internal'
-import { is, requireOptions } from '@troupe/core/internal'
+import { builtIn, is, requireOptions } from '@troupe/core/internal/kernel'
 import { answerLater } from '../../relay.ts'
 import { isReplicas } from '../../replication/replica-set.ts'
 import { PaxosRegister, type PaxosRegisterOptions, paxosOptionChecks } from './paxos-register.ts'

@@ -1,5 +1,5 @@
 import { realRuntime } from '@troupe/core'
-import { is, type OptionCheck, requireOptions } from '@troupe/core/internal'
+import { is, type OptionCheck, requireOptions } from '@troupe/core/internal/kernel'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import { isReplicas, ReplicaSet, type Replicas } from '../../replication/replica-set.ts'
 import type { PaxosAcceptor } from './acceptor.ts'

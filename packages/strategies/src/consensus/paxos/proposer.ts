@@ -1,5 +1,5 @@
 import { type Clock, type Random, type Ref, type Scheduler, TroupeError } from '@troupe/core'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 import { compareStamps } from '../../replication/register-entry.ts'
 import { NoMajorityError, type ReplicaSet } from '../../replication/replica-set.ts'
 import type { AcceptorVerdict, PaxosAcceptor } from './acceptor.ts'

@@ -1,5 +1,6 @@
 import { InvalidOptionError, type Ref } from '@troupe/core'
-import { DataCodec, is, NewerFormatError } from '@troupe/core/internal'
+import { is, NewerFormatError } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { replayArchive } from './archived-entries.ts'
 import { membersOf, NOBODY } from './core/configuration.ts'
 import type { SnapshotId } from './core/message.ts'

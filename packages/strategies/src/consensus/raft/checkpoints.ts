@@ -1,5 +1,5 @@
 import { type Context, type DataCodec, DiskFullError } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import type { SnapshotId } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'

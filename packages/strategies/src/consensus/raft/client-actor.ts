@@ -1,6 +1,5 @@
 import { type Actor, actor, alwaysResume, type Deferred, type Protocol, protocol } from '@troupe/core'
-import { builtIn, explainTimeout, withReads } from '@troupe/core/hooks/internal'
-import { checkOptions, is } from '@troupe/core/internal'
+import { builtIn, checkOptions, explainTimeout, is, withReads } from '@troupe/core/internal/kernel'
 import { Client, type ClientMessages } from './client.ts'
 import type { AnyGroup, MemberRef, RaftGroup } from './group.ts'
 import type { RaftGroupStatus } from './status.ts'

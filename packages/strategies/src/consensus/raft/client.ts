@@ -1,6 +1,5 @@
 import { AskError, type AskOptions, type Context, type Deferred, ReplyError } from '@troupe/core'
-import { tellAhead } from '@troupe/core/hooks/internal'
-import { overdueMs, patiently, withLag } from '@troupe/core/internal'
+import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal/network'
 import { SessionExpiredError } from './errors.ts'
 import type { LeaderListener, LeaderNotice, MemberRef, RecentAnswer, SessionWrite } from './group.ts'
 import { Floor, type RecentReads } from './recent-reads.ts'

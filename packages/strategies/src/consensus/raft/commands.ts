@@ -1,5 +1,5 @@
 import { type Context, type DataCodec, type Deferred, type Forwarded, relayed } from '@troupe/core'
-import { FrameTooLargeError, StashFullError } from '@troupe/core/internal'
+import { FrameTooLargeError, StashFullError } from '@troupe/core/internal/kernel'
 import { Acknowledgements } from './acknowledgements.ts'
 import { type ConfigurationChange, changedBy, isLeaving, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'

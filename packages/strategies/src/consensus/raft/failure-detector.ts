@@ -1,5 +1,5 @@
 import type { Context } from '@troupe/core'
-import { whenSilent } from '@troupe/core/hooks/internal'
+import { whenSilent } from '@troupe/core/internal/network'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Inner, MemberRef } from './group.ts'
 import type { Member, MemberParts } from './member.ts'

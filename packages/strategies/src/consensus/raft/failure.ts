@@ -1,5 +1,4 @@
-import { isDeclined } from '@troupe/core/hooks/internal'
-import { asDeclined, isReplied, markReplied, textsOf, toError } from '@troupe/core/internal'
+import { asDeclined, isDeclined, isReplied, markReplied, textsOf, toError } from '@troupe/core/internal/kernel'
 
 /** The error of an operation, as a log or a snapshot holds it. Those of 0.5.0 have only the message. */
 export interface Failure {

@@ -1,5 +1,6 @@
 import { type Clock, type Context, type Deferred, type Forwarded, InvalidOptionError, type Ref } from '@troupe/core'
-import { assert, DataCodec } from '@troupe/core/internal'
+import { assert } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { CatchUp } from './archived-entries.ts'
 import { Commands, stashOrRefuse } from './commands.ts'
 import { membersOf, voteResult } from './core/configuration.ts'

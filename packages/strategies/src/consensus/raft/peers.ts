@@ -1,6 +1,6 @@
 import type { Context, Logger } from '@troupe/core'
-import { hasRoomFor, tellAhead } from '@troupe/core/hooks/internal'
-import { type ActorRef, carriedMsOf, firstUidOf, lagOf, patiently } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal/kernel'
+import { carriedMsOf, firstUidOf, hasRoomFor, lagOf, patiently, tellAhead } from '@troupe/core/internal/network'
 import type { RaftMessage } from './core/message.ts'
 import type { Links } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'

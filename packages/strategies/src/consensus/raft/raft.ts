@@ -8,8 +8,8 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { urgent } from '@troupe/core/hooks/internal'
-import { DataCodec, defined, is, NewerFormatError, requireOptions } from '@troupe/core/internal'
+import { defined, is, NewerFormatError, requireOptions, urgent } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { needingStorage } from '../../durability.ts'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'

@@ -8,7 +8,7 @@
  */
 
 import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Inner, ReadFloor, RecentAnswer, RecentRead, WriteId } from './group.ts'
 import type { SessionMachine } from './sessions.ts'

@@ -1,5 +1,5 @@
 import { DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { SessionExpiredError } from './errors.ts'
 import { errorOf, type Failure, failureOf } from './failure.ts'
 import type { MachineFiles } from './machine-files.ts'

@@ -7,7 +7,8 @@ import {
   FileNotFoundError,
   type Forwarded,
 } from '@troupe/core'
-import { logRetry, patiently } from '@troupe/core/internal'
+import { patiently } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import { Checkpoints } from './checkpoints.ts'
 import { membersOf } from './core/configuration.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'

@@ -1,5 +1,5 @@
 import type { DataCodec } from '@troupe/core'
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import type { Saved, SessionMachine } from './sessions.ts'
 import type { StateChunks } from './storage.ts'
 

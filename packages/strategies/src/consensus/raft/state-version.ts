@@ -1,4 +1,4 @@
-import { NewerFormatError, toError } from '@troupe/core/internal'
+import { NewerFormatError, toError } from '@troupe/core/internal/kernel'
 
 /** The key of a machine's {@link StateVersions}. It is a symbol, because the machines of users may have any named member. */
 export const VERSIONS: unique symbol = /* @__PURE__ */ Symbol('troupe.stateVersions')

@@ -3,7 +3,8 @@
  * the parts, and applies the whole operation at the entry of the last one. So the operation is atomic, and outlasts elections.
  */
 import type { Deferred } from '@troupe/core'
-import { DataCodec, FrameTooLargeError } from '@troupe/core/internal'
+import { FrameTooLargeError } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { RaftRefusedError } from './errors.ts'
 import { joined } from './state-pieces.ts'
 

@@ -1,5 +1,5 @@
 // [slow]
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { drill } from '@troupe/testkit'
 import test from 'ava'
 import { Asynchronous, replicaGroup } from '../../replication/index.ts'

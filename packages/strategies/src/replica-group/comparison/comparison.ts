@@ -5,7 +5,7 @@
  * differ, and a rebuilt one would differ again. Backups send their digests at each tick of their host, so no write waits for this.
  */
 import type { ActorSystem, Context, Ref } from '@troupe/core'
-import { defects } from '@troupe/core/internal'
+import { defects } from '@troupe/core/internal/operations'
 import type { RunningMember } from '../../consensus/raft/raft.ts'
 import { type Command, ONCE } from '../../consensus/raft/sessions.ts'
 import type { LocalReplica } from '../local-replica.ts'

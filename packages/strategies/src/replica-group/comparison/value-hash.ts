@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import { checksum, temporalTypeOf } from '@troupe/core/internal'
+import { checksum, temporalTypeOf } from '@troupe/core/internal/network'
 
 /** The cost of a value beside its characters or bytes, in the unit of `ValueHash.size`. */
 const VALUE_SIZE = 8

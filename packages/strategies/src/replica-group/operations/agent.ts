@@ -1,5 +1,6 @@
 import type { ActorSystem, Context, Deferred, Handlers, Ref } from '@troupe/core'
-import { BackupError, textsOf } from '@troupe/core/internal'
+import { textsOf } from '@troupe/core/internal/kernel'
+import { BackupError } from '@troupe/core/internal/operations'
 import { replayRaft, restoreRaft } from '../../consensus/raft/backup.ts'
 import type { RaftStorage } from '../../consensus/raft/storage.ts'
 import { replacingView } from '../bootstrap.ts'

@@ -1,6 +1,7 @@
 /** The backup of a group is that of a Raft member without entries, whose head also names the group. A restore replays no operation. */
 import { InvalidOptionError } from '@troupe/core'
-import { BackupError, DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
+import { BackupError } from '@troupe/core/internal/operations'
 import { checkRaftBackup, stateBackup } from '../../consensus/raft/backup.ts'
 import type { RunningMember } from '../../consensus/raft/raft.ts'
 import { type Pause, piecesOf } from '../../consensus/raft/state-pieces.ts'

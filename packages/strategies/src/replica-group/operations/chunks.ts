@@ -1,6 +1,6 @@
 /** Carries a backup between nodes. The receiver pulls one chunk at a time, so neither node buffers more. */
 import { type ActorSystem, actor, protocol, type Ref } from '@troupe/core'
-import { patiently } from '@troupe/core/internal'
+import { patiently } from '@troupe/core/internal/network'
 import type { StateChunks } from '../../consensus/raft/storage.ts'
 
 export interface ChunkSource {

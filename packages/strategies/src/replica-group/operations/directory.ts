@@ -1,6 +1,6 @@
 /** Finds the replica groups of a cluster, whichever nodes have joined them. */
 import { type ActorSystem, actor, type Extension, extension, type Protocol, protocol, type Ref } from '@troupe/core'
-import { neverRefused, nodeOf } from '@troupe/core/internal'
+import { neverRefused, nodeOf } from '@troupe/core/internal/kernel'
 import type { Settings } from '../options.ts'
 import { type HostMessages, hostProtocol } from '../roster.ts'
 import { statusOf } from '../status.ts'

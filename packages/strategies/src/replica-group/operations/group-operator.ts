@@ -1,5 +1,7 @@
 import { type ActorSystem, AskError, InvalidOptionError, type Ref } from '@troupe/core'
-import { BackupError, nodeOf, patiently } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal/kernel'
+import { patiently } from '@troupe/core/internal/network'
+import { BackupError } from '@troupe/core/internal/operations'
 import { GroupUnavailableError } from '../errors.ts'
 import { hasWrites, isOnDisk, objectionOf, objectorOf } from '../listing.ts'
 import type { HostMessages } from '../roster.ts'

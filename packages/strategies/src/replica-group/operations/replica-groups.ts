@@ -1,5 +1,6 @@
 import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
-import { BackupError, checkOptions, checkSystem, is, storeActions } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
+import { BackupError, checkSystem, storeActions } from '@troupe/core/internal/operations'
 import { groupStore } from '../listing.ts'
 import { GROUP_NAME, type Settings } from '../options.ts'
 import type { HostMessages } from '../roster.ts'

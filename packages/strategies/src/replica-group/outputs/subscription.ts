@@ -1,6 +1,6 @@
 import { type Context, forClients } from '@troupe/core'
-import { type OutputPublisher, type OutputRequest, publisherOf } from '@troupe/core/hooks/internal'
-import { logRetry } from '@troupe/core/internal'
+import { type OutputPublisher, type OutputRequest, publisherOf } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import { errorOf } from '../../consensus/raft/failure.ts'
 import type { Route } from '../route.ts'
 import { codec } from '../state/copies.ts'

@@ -1,5 +1,5 @@
 import { type Clock, hash32, InvalidOptionError, type Logger } from '@troupe/core'
-import { isReplied, NewerFormatError, roleOf } from '@troupe/core/internal'
+import { isReplied, NewerFormatError, roleOf } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import { RUNNER, type Runner } from '../../consensus/raft/runner.ts'
 import { VERSIONS, type VersionChange } from '../../consensus/raft/state-version.ts'

@@ -1,5 +1,5 @@
 // The alarms of a replicated actor. They are part of its tracked state, so they are logged, undone and saved with it.
-import { backoffMs, textsOf } from '@troupe/core/internal'
+import { backoffMs, textsOf } from '@troupe/core/internal/kernel'
 import {
   type AlarmTime,
   type AnyAlarmOptions,

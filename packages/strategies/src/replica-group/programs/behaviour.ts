@@ -1,6 +1,15 @@
 import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
-import { type OutputOptions, OWN_OUTPUT, type Publisher } from '@troupe/core/hooks/internal'
-import { asDeclined, checkOptions, Forwarded, type Handler, handlerOf, roleOf } from '@troupe/core/internal'
+import {
+  asDeclined,
+  checkOptions,
+  Forwarded,
+  type Handler,
+  handlerOf,
+  type OutputOptions,
+  OWN_OUTPUT,
+  type Publisher,
+  roleOf,
+} from '@troupe/core/internal/kernel'
 import { failureOf } from '../../consensus/raft/failure.ts'
 import { type AlarmTime, type AnyAlarmOptions, slotOf } from '../../time/alarms.ts'
 import { InvalidStateError } from '../errors.ts'

@@ -4,7 +4,7 @@
  * The primary runs ahead of the commit. Before a write it applies its proposed entries tentatively, and before anything else reads the state it
  * undoes them. So queries and snapshots see only what is committed, and the entries of a lost term leave no trace.
  */
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import { errorOf, type Failure, failureOf } from '../../consensus/raft/failure.ts'
 import type { Publication } from '../outputs/feeds.ts'
 import { applyChanges, type Changes } from '../state/changes.ts'

@@ -4,7 +4,7 @@
  * A handler may end its process, and leaves no trace then. So each primary logs a start before its first alarm. After two unfinished
  * starts, it logs a mark before each alarm, which finds the one to hold back.
  */
-import { toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
 import type { Containers } from '../state/containers.ts'
 import { codec } from '../state/copies.ts'
 import { type Alarms, HOLD_MINUTES, isSchedule, MAX_MARKS, type Queued, type SavedAlarms } from './alarms.ts'

@@ -7,7 +7,7 @@ import {
   type Protocol,
   type Random,
 } from '@troupe/core'
-import type { OutputOwner } from '@troupe/core/hooks/internal'
+import type { OutputOwner } from '@troupe/core/internal/kernel'
 import type { AlarmOptions, AlarmTime, PendingAlarm } from '../../time/alarms.ts'
 import type { ReplicaGroupStatus } from '../status.ts'
 import type { VersionOptions } from './versions.ts'

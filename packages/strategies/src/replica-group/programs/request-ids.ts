@@ -1,5 +1,5 @@
 // The outcomes of the asks with an `id`. They are part of the tracked state of a replicated actor.
-import { asDeclined } from '@troupe/core/internal'
+import { asDeclined } from '@troupe/core/internal/kernel'
 import { errorOf, type Failure, failureOf } from '../../consensus/raft/failure.ts'
 import { ValueHash } from '../comparison/value-hash.ts'
 import { KeyReusedError } from '../errors.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is } from '@troupe/core/internal'
+import { is } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is, type OptionCheck } from '@troupe/core/internal'
+import { is, type OptionCheck } from '@troupe/core/internal/kernel'
 import type { StateVersions, VersionChange } from '../../consensus/raft/state-version.ts'
 
 /** Lets the code of a group change under traffic. `S` is the state of an actor, or the snapshot of a state machine. */

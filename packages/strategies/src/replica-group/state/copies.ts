@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 
 export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
 

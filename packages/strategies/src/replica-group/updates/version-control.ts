@@ -9,7 +9,8 @@
  * @see Ra, "State machine versioning"
  */
 import type { Context } from '@troupe/core'
-import { logRetry, toError } from '@troupe/core/internal'
+import { toError } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { MemberRef } from '../../consensus/raft/group.ts'
 import type { RunningMember } from '../../consensus/raft/raft.ts'
 import type { AnyMachine } from '../../consensus/raft/sessions.ts'

@@ -1,4 +1,4 @@
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 import type { TestRunner } from '@troupe/core/testing'
 import type { ReplicationStrategy } from '../../replication/strategy.ts'
 import { type Rules, testRules } from './rules.ts'

@@ -1,4 +1,4 @@
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkOptions, is } from '@troupe/core/internal/kernel'
 import { asWritten } from '../../json.ts'
 import { canonical } from '../canonical.ts'
 import type { Action } from '../history.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { is, requireOptions } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
 
 /** Options of {@link DiskAtlas}. */
 export interface DiskAtlasOptions {

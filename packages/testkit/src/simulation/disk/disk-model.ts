@@ -1,4 +1,4 @@
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 
 /**
  * Latencies and faults of a simulated disk. All random draws are integers, so that they are the same on every engine.

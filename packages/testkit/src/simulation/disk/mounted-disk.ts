@@ -8,8 +8,7 @@ import {
   type OpenOptions,
   type Scheduler,
 } from '@troupe/core'
-import { checkFileName } from '@troupe/core/hooks/internal'
-import { checkOptions, is } from '@troupe/core/internal'
+import { checkFileName, checkOptions, is } from '@troupe/core/internal/kernel'
 import { type Call, CallQueue, failedCall, type RunCall } from './call-queue.ts'
 import type { DiskEvent } from './disk-event.ts'
 import { type DiskState, MountedFile } from './mounted-file.ts'

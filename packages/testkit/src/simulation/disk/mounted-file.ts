@@ -1,5 +1,5 @@
 import { DiskFailedError, type DiskFile, DiskFullError, FileClosedError } from '@troupe/core'
-import { checkExtent } from '@troupe/core/hooks/internal'
+import { checkExtent } from '@troupe/core/internal/kernel'
 import { type Call, CallQueue, failedCall, type RunCall } from './call-queue.ts'
 import type { DiskEvent, DiskFault } from './disk-event.ts'
 import type { DiskFaults } from './disk-faults.ts'

@@ -1,6 +1,5 @@
 import type { Disk, Random, Scheduler } from '@troupe/core'
-import { checkFileName } from '@troupe/core/hooks/internal'
-import { is, requireOptions } from '@troupe/core/internal'
+import { checkFileName, is, requireOptions } from '@troupe/core/internal/kernel'
 import type { DiskAtlas } from './disk-atlas.ts'
 import type { DiskEvent } from './disk-event.ts'
 import { DiskFaults } from './disk-faults.ts'

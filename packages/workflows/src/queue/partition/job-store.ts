@@ -1,4 +1,4 @@
-import { assert } from '@troupe/core/internal'
+import { assert } from '@troupe/core/internal/kernel'
 import type { EntityRows } from '@troupe/data'
 import { hashOf } from '../../codec.ts'
 import { dropExtra, type JobRow, jobOf, newJob, type Phase, rowOf, type StoredJob, type Totals } from '../format.ts'

@@ -1,4 +1,4 @@
-import { assert, renewed } from '@troupe/core/internal'
+import { assert, renewed } from '@troupe/core/internal/kernel'
 import type { EntityRows } from '@troupe/data'
 import { type HolderFields, holderOf, type State, type StoredJob, storedHolder } from '../format.ts'
 import { BATCH_JOBS, keyOf, type QueueContext } from '../messages.ts'

@@ -1,5 +1,5 @@
 import { type ActorSystem, hash32 } from '@troupe/core'
-import { logRetry } from '@troupe/core/internal'
+import { logRetry } from '@troupe/core/internal/operations'
 import { type Named, titleOf } from '../../../rows/errors.ts'
 import { FileRows } from '../../../rows/files/file-rows.ts'
 import type { RowsMachine } from '../../../rows/machine/machine.ts'

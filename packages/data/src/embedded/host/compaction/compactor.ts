@@ -9,7 +9,8 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { logRetry, nodeOf, Serial } from '@troupe/core/internal'
+import { nodeOf, Serial } from '@troupe/core/internal/kernel'
+import { logRetry } from '@troupe/core/internal/operations'
 import { replyWith } from '../../../shards/replies.ts'
 import type { NodeFolder } from '../../folder/node-folder.ts'
 import { nodeWitness } from '../../folder/witness.ts'

@@ -1,6 +1,6 @@
 // [slow]
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal/operations'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import { Majority, PrimaryBackup } from '@troupe/strategies/replication'
 import { slowTest } from '@troupe/test-tools/slow-suite'

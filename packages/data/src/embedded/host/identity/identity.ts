@@ -1,5 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import { firstUidOf } from '@troupe/core/internal'
+import { firstUidOf } from '@troupe/core/internal/network'
 import { RaftStorageDamagedError } from '@troupe/strategies/internal'
 import { assert, CorruptFolderError, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
 import { plainTerms, releaseOf, type ShardMap } from '../../../shards/shard-map.ts'

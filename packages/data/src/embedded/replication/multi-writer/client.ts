@@ -11,7 +11,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { patiently } from '@troupe/core/internal'
+import { patiently } from '@troupe/core/internal/network'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { timeLeftMs } from '../../../shards/replies.ts'
 import { completeWriterProtocol, type Writer, writerProtocol } from './replica.ts'

@@ -1,5 +1,6 @@
 import { hash32 } from '@troupe/core'
-import { DataCodec, NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import { BTree } from '../../../rows/b-tree.ts'
 import { isPageFull } from '../../../rows/limits.ts'

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 
 /** A version vector: the number of writes of each replica that a value includes, by replica id. Plain data. */
 export type Versions = Readonly<Record<string, number>>

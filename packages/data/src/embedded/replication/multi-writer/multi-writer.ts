@@ -1,5 +1,6 @@
 import type { Actor, ActorSystem, Ref } from '@troupe/core'
-import { checkOptions, is, nodeOf, withLag } from '@troupe/core/internal'
+import { checkOptions, is, nodeOf } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowsClient } from '../../../shards/group-client.ts'
 import { hasReached } from '../catch-up.ts'

@@ -1,5 +1,7 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
-import { backoffMs, patiently, retry } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
+import { patiently } from '@troupe/core/internal/network'
+import { retry } from '@troupe/core/internal/operations'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient } from '../../../shards/group-client.ts'

@@ -1,4 +1,4 @@
-import { NewerFormatError } from '@troupe/core/internal'
+import { NewerFormatError } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import type {
   Batch,

@@ -8,7 +8,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { DataCodec, logRetry } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import type { Consensus } from '../consensus.ts'

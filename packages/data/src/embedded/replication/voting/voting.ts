@@ -8,7 +8,9 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { is, requireOptions, retry, withLag } from '@troupe/core/internal'
+import { is, requireOptions } from '@troupe/core/internal/kernel'
+import { withLag } from '@troupe/core/internal/network'
+import { retry } from '@troupe/core/internal/operations'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
 import type { RowsClient } from '../../../shards/group-client.ts'

@@ -1,4 +1,4 @@
-import { mixed } from '@troupe/core/hooks/internal'
+import { mixed } from '@troupe/core/internal/network'
 import { CorruptFileError } from '../../corrupt-file.ts'
 import type { CheckedPages } from './checked-pages.ts'
 import { Cursor, type Step } from './cursor.ts'

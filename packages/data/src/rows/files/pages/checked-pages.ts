@@ -1,4 +1,4 @@
-import { mixed } from '@troupe/core/hooks/internal'
+import { mixed } from '@troupe/core/internal/network'
 import { CorruptFileError } from '../../corrupt-file.ts'
 import { ValueCopies } from '../../value-copies.ts'
 import { checksumOfAll, HEAD_BYTES, type Key, type Meta, type Overflow, PAGE_BYTES, Page } from './page.ts'

@@ -1,5 +1,5 @@
 // The layout of an LMDB file, data version 2: `MDB_page`, `MDB_node`, `MDB_ovpage` and `MDB_meta` in mdb.c.
-import { mixed } from '@troupe/core/hooks/internal'
+import { mixed } from '@troupe/core/internal/network'
 import { CorruptFileError } from '../../corrupt-file.ts'
 
 /** LMDB allows keys of 4,026 bytes with this page size. */

@@ -1,5 +1,5 @@
 import type { Clock, Ref } from '@troupe/core'
-import { isOverloaded } from '@troupe/core/internal'
+import { isOverloaded } from '@troupe/core/internal/kernel'
 import type { Loader } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { type Borrowing, isUnanswered, type LentValue } from '../messages.ts'

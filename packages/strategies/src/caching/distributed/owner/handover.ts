@@ -1,6 +1,6 @@
 import type { AnyRef, Context, Ref, Terminated, TerminationReason } from '@troupe/core'
-import { mayBeDowned } from '@troupe/core/hooks/internal'
-import { nodeOf, warnLimited } from '@troupe/core/internal'
+import { mayBeDowned, nodeOf } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { CacheTimer } from '../../cache-protocol.ts'
 import { canLoad } from '../../loading/finder.ts'
 import type { LocalCache } from '../../local-cache.ts'

@@ -1,5 +1,6 @@
 import type { Cancellable, Context, Ref } from '@troupe/core'
-import { backoffMs, logRetry, warnLimited } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
+import { logRetry, warnLimited } from '@troupe/core/internal/operations'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import { Backlog } from '../backlog.ts'
 import type { Borrowing, Claim, Grant, Invalidation, Lender, NamedOwner } from '../messages.ts'

@@ -1,6 +1,5 @@
 import { AskError, type AskOptions, relayed } from '@troupe/core'
-import { mayBeDowned } from '@troupe/core/hooks/internal'
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs, mayBeDowned } from '@troupe/core/internal/kernel'
 import type { CacheWrite } from '../../cache-protocol.ts'
 import { NoCachesError } from '../../errors.ts'
 import { StopTimers } from '../../stop-timers.ts'

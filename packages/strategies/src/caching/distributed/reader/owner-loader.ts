@@ -1,6 +1,6 @@
 import { hash32 } from '@troupe/core'
-import { sleepThroughStop } from '@troupe/core/hooks/internal'
-import { isOverloaded, warnLimited } from '@troupe/core/internal'
+import { isOverloaded, sleepThroughStop } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import type { Loadable, LoadedMany, Loader, RunningLoad } from '../../cache-options.ts'
 import { Loaded } from '../../cached.ts'
 import { NoCachesError } from '../../errors.ts'

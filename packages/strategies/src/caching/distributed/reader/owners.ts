@@ -1,5 +1,6 @@
 import type { Ref, Terminated } from '@troupe/core'
-import { ActorRef, warnLimited } from '@troupe/core/internal'
+import { ActorRef } from '@troupe/core/internal/kernel'
+import { warnLimited } from '@troupe/core/internal/operations'
 import { RendezvousSharding } from '../../../sharding/rendezvous.ts'
 import { type Cache, localVersions } from '../../cache-protocol.ts'
 import type { Invalidation, NamedOwner, Roster } from '../messages.ts'

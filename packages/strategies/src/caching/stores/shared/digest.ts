@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 
 const codec = new DataCodec()
 

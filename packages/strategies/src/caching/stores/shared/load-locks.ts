@@ -1,4 +1,4 @@
-import { backoffMs } from '@troupe/core/internal'
+import { backoffMs } from '@troupe/core/internal/kernel'
 import { LEASE_MS, type Versions } from './versions.ts'
 
 /** `none`: the server is unavailable, or refuses writes. `busy`: another load is storing its value. */

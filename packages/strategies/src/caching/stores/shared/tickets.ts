@@ -1,4 +1,4 @@
-import { RenewedMap } from '@troupe/core/internal'
+import { RenewedMap } from '@troupe/core/internal/kernel'
 import type { Cached } from '../../cached.ts'
 import { COUNTER, type InvalidationLog, positionOf } from './invalidation-log.ts'
 import { existing, GENERATION, LEASE_MS, nameOfKey, nameOfTag, type Seen, type Versions } from './versions.ts'

@@ -1,4 +1,4 @@
-import { checksum } from '@troupe/core/internal'
+import { checksum } from '@troupe/core/internal/network'
 import type { Entry, EntryId } from './raft-log.ts'
 
 /** The beginning of a term in a log. Snapshots keep these, so that two members can compare histories whose entries are compacted. */

@@ -1,5 +1,5 @@
 import { type Disk, DiskFailedError, type DiskFile, FileNotFoundError } from '@troupe/core'
-import { isShortage } from '@troupe/core/internal'
+import { isShortage } from '@troupe/core/internal/kernel'
 
 /** A file, or a part of one, that a salvage skips. */
 export interface Damage {

@@ -1,4 +1,4 @@
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { Entry } from '../core/raft-log.ts'
 import type { RaftMachine } from '../raft.ts'
 import { type Command, ONCE, OPEN, SessionMachine } from '../sessions.ts'

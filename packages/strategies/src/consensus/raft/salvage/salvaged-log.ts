@@ -1,5 +1,5 @@
 import type { Disk } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { type Entry, type EntryId, ORIGIN } from '../core/raft-log.ts'
 import { HEAD_BYTES, isKnownDurable, lengthAt, numbersOf, recordsIn } from '../storage/file-record.ts'
 import { checkedStepIn, type LogStep, type SmallSnapshot, stepIn } from '../storage/log-step.ts'

@@ -1,5 +1,5 @@
 import type { Disk } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import { type EntryId, ORIGIN } from '../core/raft-log.ts'
 import { wholeBatchesIn } from '../state-pieces.ts'
 import { numbersOf, recordAt, recordsIn } from '../storage/file-record.ts'

@@ -1,5 +1,5 @@
 import { type Disk, type DiskFullError, type DiskLock, FileInUseError } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import type { StorageHost } from '../storage.ts'
 import { type LogNames, OpenLog } from './open-log.ts'
 import { Scrubber } from './scrubbing.ts'

@@ -1,5 +1,5 @@
 import { type Disk, FileClosedError } from '@troupe/core'
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import type { SnapshotId } from '../core/message.ts'
 import type { EntryId } from '../core/raft-log.ts'
 import type { Persist, Stored } from '../core/ready.ts'

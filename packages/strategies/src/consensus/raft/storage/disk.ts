@@ -1,5 +1,5 @@
 import { type Disk, InvalidOptionError } from '@troupe/core'
-import { checkOptions, is, requireOptions } from '@troupe/core/internal'
+import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import type { RaftStorage } from '../storage.ts'
 import { DiskLog } from './disk-log.ts'
 import { DiskStorage } from './disk-storage.ts'

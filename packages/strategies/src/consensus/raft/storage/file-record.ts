@@ -1,5 +1,5 @@
 import type { DataCodec, Disk, DiskFile } from '@troupe/core'
-import { checksum } from '@troupe/core/internal'
+import { checksum } from '@troupe/core/internal/network'
 import { RaftStorageDamagedError } from '../errors.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { DataCodec } from '@troupe/core'
-import { checkFormat } from '@troupe/core/hooks/internal'
+import { checkFormat } from '@troupe/core/internal/kernel'
 import type { ConfigurationChange } from '../core/configuration.ts'
 import type { Doubt } from '../core/doubt.ts'
 import type { SnapshotId } from '../core/message.ts'

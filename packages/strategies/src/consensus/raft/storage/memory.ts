@@ -1,4 +1,4 @@
-import { Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
 import type { SnapshotId } from '../core/message.ts'
 import type { Persist, Stored } from '../core/ready.ts'
 import type { RaftStorage, StateChunks, StoredSnapshot } from '../storage.ts'

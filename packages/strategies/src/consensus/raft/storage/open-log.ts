@@ -1,5 +1,6 @@
 import { type Disk, type DiskFile, DiskFullError, FileClosedError, FileNotFoundError } from '@troupe/core'
-import { DataCodec, Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { SnapshotId } from '../core/message.ts'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { Persist } from '../core/ready.ts'

@@ -1,5 +1,5 @@
 import type { Disk } from '@troupe/core'
-import { DataCodec } from '@troupe/core/internal'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { HardState } from '../core/ready.ts'
 import { RaftStorageDamagedError } from '../errors.ts'

@@ -1,5 +1,5 @@
 import { DiskFailedError, FileNotFoundError } from '@troupe/core'
-import { isShortage, Serial } from '@troupe/core/internal'
+import { isShortage, Serial } from '@troupe/core/internal/kernel'
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { Sleep } from '../storage.ts'
 import { HEAD_BYTES, hasValidChecksum, lengthAt } from './file-record.ts'

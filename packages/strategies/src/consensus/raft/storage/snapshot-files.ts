@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, FileNotFoundError } from '@troupe/core'
-import { checkFormat } from '@troupe/core/hooks/internal'
-import { DataCodec, Serial } from '@troupe/core/internal'
+import { checkFormat, Serial } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import type { SnapshotId } from '../core/message.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { ArchivedEntries, StateChunks, StoredSnapshot } from '../storage.ts'

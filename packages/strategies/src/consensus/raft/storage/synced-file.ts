@@ -1,5 +1,6 @@
 import type { Disk } from '@troupe/core'
-import { DataCodec, Serial } from '@troupe/core/internal'
+import { Serial } from '@troupe/core/internal/kernel'
+import { DataCodec } from '@troupe/core/internal/network'
 import { contentOf, recordOf, recordsIn } from './file-record.ts'
 
 /** A place in a log. */
