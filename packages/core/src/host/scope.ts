@@ -4,7 +4,7 @@
 export interface Scope {
   /** False once the request has ended. Its timers and sockets may still have this scope. */
   readonly isOpen: boolean
-  /** See `Origin.heldLimits`. */
+  /** See `AskLoad.heldLimits`. */
   heldLimits: readonly number[]
   askStarted?(): void
   askEnded?(): void

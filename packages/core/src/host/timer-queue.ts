@@ -1,6 +1,6 @@
 import { type Cancellable, type Clock, runDue, type Scheduler } from './runtime.ts'
 
-/** Shorter delays, in ms, start at the next look at the clock, and not at the end of the slice. */
+/** Shorter delays, in ms, start at the next clock check, and not at the end of the slice. */
 const SHORT_MS = 50
 /** Maximum of tasks whose timeouts have not started. */
 const MAX_LAZY = 4096
@@ -31,7 +31,7 @@ export abstract class Deadline implements Cancellable {
   }
 }
 
-/** A task whose timeout starts at the next look at the clock. */
+/** A task whose timeout starts at the next clock check. */
 export interface LazyTimeout {
   /** Whether it is over, so that it needs no deadline. */
   readonly settled: boolean
@@ -108,7 +108,7 @@ export class TimerQueue {
   }
 
   /**
-   * Adds a task whose delay starts at the next call of {@link startLazy}. This saves a look at the clock, and usually a
+   * Adds a task whose delay starts at the next call of {@link startLazy}. This saves a clock check, and usually a
    * deadline, because most tasks are over by then.
    *
    * @returns whether it is the first that waits for that call

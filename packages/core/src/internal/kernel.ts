@@ -15,7 +15,7 @@ export {
   publisherOf,
 } from '../kernel/actor/output.ts'
 export { Forwarded } from '../kernel/actor/protocol.ts'
-export { isRestarting, overloadOf, queuedFor } from '../kernel/actor/queued-for.ts'
+export { queuedFor } from '../kernel/actor/queued-for.ts'
 export { ActorRef, nodeOf, remoteIdOf } from '../kernel/actor/ref.ts'
 export { captureContext, type RequestContext, runAsHandler, runUntraced } from '../kernel/actor/request-context.ts'
 export {
@@ -24,6 +24,7 @@ export {
   currentPayloadOf,
   deadLetter,
   finishBeforeStop,
+  isRestarting,
   rejectTells,
   TrackedTell,
   tryTell,
@@ -70,15 +71,17 @@ export {
 } from '../kernel/ask/ask-failure.ts'
 export { Attempt } from '../kernel/ask/attempt.ts'
 export { askingFor, callerIn, tellBy } from '../kernel/ask/caller.ts'
-export { type AbandonReason, askIn, type Origin } from '../kernel/ask/origin.ts'
+export { type AbandonReason, askIn, loadOf, type Origin } from '../kernel/ask/origin.ts'
 export { type PendingAsk, reportingHeldUp } from '../kernel/ask/pending-ask.ts'
 export { asDeclined, isDeclined, isReplied, markReplied } from '../kernel/ask/replied.ts'
 
 // Overload control and traces
 
+export { currentAsk, explainTimeout } from '../kernel/diagnostics/lateness.ts'
 export { isInternal, resumeTrace, type TracedMessage, type WorkSpan } from '../kernel/diagnostics/tracing.ts'
 export { Admission, type DueAsk, type EarlierQueue, LATER_WORK } from '../kernel/overload/admission.ts'
-export { currentAsk, explainTimeout } from '../kernel/overload/lateness.ts'
+export type { AskLoad } from '../kernel/overload/ask-load.ts'
+export { overloadOf } from '../kernel/overload/gate.ts'
 export { dueAskOf, inScopeOf, type Overload, throughQueue } from '../kernel/overload/overload.ts'
 export type { Refusals } from '../kernel/overload/overload-log.ts'
 

@@ -14,7 +14,7 @@ import { type Asked, PendingAsk } from '../kernel/ask/pending-ask.ts'
 import type { Cell } from '../kernel/cell/cell.ts'
 import { type LocalRef, SELF_ASK } from '../kernel/cell/local-ref.ts'
 import { type Passivated, StandIn } from '../kernel/cell/stand-in.ts'
-import { TracedHead } from '../kernel/diagnostics/tracing.ts'
+import { TracedEnvelope } from '../kernel/diagnostics/tracing.ts'
 import type { Access } from '../network/clients/access.ts'
 import type { ActorSystem } from './actor-system.ts'
 import { localOf } from './internals.ts'
@@ -80,14 +80,14 @@ export class Carrier {
     const wrong = typeof name === 'string' ? wrongWaitOptions('ask', options) : wrongName('ask', name)
     if (wrong !== null) return new PendingAsk(asked, String(name), 0).refused(wrong)
     const { timeoutMs = askTimeoutMs, signal } = options
-    const { running, head } = dispatcher
+    const { running, envelope } = dispatcher
     const ask =
       isOwn && running instanceof Asker
         ? new NestedAsk(asked, name, timeoutMs, running, turnOf(running, dispatcher))
         : new PendingAsk(asked, name, timeoutMs)
     const answer = ask.answer()
-    if (ask instanceof NestedAsk ? ask.startLocally(timers, head) : timers.addLazy(ask, timeoutMs))
-      dispatcher.lookSoon()
+    if (ask instanceof NestedAsk ? ask.startLocally(timers, envelope) : timers.addLazy(ask, timeoutMs))
+      dispatcher.checkClockSoon()
     if (signal !== undefined) ask.listen(signal)
     if (ask.settled) return answer
     if (!(ask instanceof NestedAsk) || ask.asker.path !== target.path) send(ask)
@@ -120,8 +120,8 @@ export class Carrier {
 
   /** Calls the handler of a message that has come with a trace context. @throws what the handler throws */
   callTraced(name: string, path: string, trace: Uint8Array, handler: () => unknown): unknown {
-    const head = this.#system.tracing?.arrived(name, { path }, trace)
-    return head instanceof TracedHead ? head.call(handler) : handler()
+    const envelope = this.#system.tracing?.arrived(name, { path }, trace)
+    return envelope instanceof TracedEnvelope ? envelope.call(handler) : handler()
   }
 
   /** A task that belongs to the current trace, whenever it runs. */

@@ -21,8 +21,8 @@ import { descendant } from '../kernel/cell/children.ts'
 import { drains, type StopOptions } from '../kernel/cell/life.ts'
 import { drainAndStop, stop } from '../kernel/cell/lifecycle.ts'
 import { GoneTarget, LocalRef } from '../kernel/cell/local-ref.ts'
+import { resume, suspend } from '../kernel/cell/mailbox-runs.ts'
 import { StandIn } from '../kernel/cell/stand-in.ts'
-import { resume, suspend } from '../kernel/cell/visits.ts'
 import { StuckHandlers } from '../kernel/diagnostics/stuck-handlers.ts'
 import { type Tracer, Tracing } from '../kernel/diagnostics/tracing.ts'
 import { WaitGraph } from '../kernel/diagnostics/wait-graph.ts'
@@ -543,7 +543,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   /**
-   * The dispatcher looks at the clock every 0.1 ms or every 64 messages anyway. It then reports the work since its last look, and the
+   * The dispatcher checks the clock every 0.1 ms or every 64 messages anyway. It then reports the work since its last check, and the
    * actor that is running.
    *
    * @param listener replaces the previous one; null ends the samples
@@ -551,7 +551,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   sampleLoad(
     listener: ((actor: Pick<Cell, 'info' | 'stopped'>, messages: number, tookMs: number) => void) | null,
   ): void {
-    this.dispatcher.onLook =
+    this.dispatcher.onClockCheck =
       listener &&
       ((running, messages, tookMs) => {
         if (running instanceof Cell) listener(running, messages, tookMs)

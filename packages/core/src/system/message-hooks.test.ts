@@ -473,3 +473,13 @@ test('createSystem rejects an unknown value of messages', async (t) => {
     message: /one of by-reference, frozen, encoded/,
   })
 })
+
+test('an unchecked actor bypasses the option `messages`, also while messages are traced', async (t) => {
+  const runtime = manualRuntime()
+  const system = new LocalSystem(checkSystemOptions({ name: 'a', runtime, log: false, messages: 'frozen' }))
+  const ref = system.spawn({ ...actor('store', () => ({ isFrozen: Object.isFrozen })), isUnchecked: true })
+
+  t.false(await ref.ask('isFrozen', {}))
+  system.trace({ key: 9, sent: () => null, handle: () => {}, outside: (task) => task() })
+  t.false(await ref.ask('isFrozen', {}))
+})

@@ -5,7 +5,7 @@ import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
 import { frozen } from '../kernel/actor/frozen.ts'
 import type { AnyRef } from '../kernel/actor/ref.ts'
 import { type Caller, isTold } from '../kernel/ask/caller.ts'
-import { type AbandonReason, type Head, headOf, nameOf, type Origin, originOf } from '../kernel/ask/origin.ts'
+import { type AbandonReason, type Envelope, envelopeOf, nameOf, type Origin, originOf } from '../kernel/ask/origin.ts'
 import { PendingAsk } from '../kernel/ask/pending-ask.ts'
 import type { MessageHooks } from '../kernel/cell/cell-host.ts'
 import { isInternal } from '../kernel/diagnostics/tracing.ts'
@@ -57,13 +57,17 @@ class SystemHooks implements MessageHooks {
     this.#clock = clock
   }
 
-  passing(target: string, sent: Head, payload: unknown): { readonly head: Head; readonly payload: unknown } | null {
+  passing(
+    target: string,
+    sent: Envelope,
+    payload: unknown,
+  ): { readonly envelope: Envelope; readonly payload: unknown } | null {
     // A forwarded message is a new one to interceptors.
-    const head = sent instanceof PassingMessage ? sent.original : sent
-    const name = nameOf(head)
+    const envelope = sent instanceof PassingMessage ? sent.original : sent
+    const name = nameOf(envelope)
     // Markers of the runtime have no name. Interceptors do not see messages of the runtime itself.
-    if (name === '' || isInternal(target)) return { head, payload }
-    const origin = isTold(head) ? null : originOf(head)
+    if (name === '' || isInternal(target)) return { envelope, payload }
+    const origin = isTold(envelope) ? null : originOf(envelope)
     const own = origin?.own ?? false
     const guard = own ? null : this.#guard
     if (guard !== null) {
@@ -75,23 +79,23 @@ class SystemHooks implements MessageHooks {
     }
     const journey = this.#journey(own ? 'own' : origin === null ? 'tell' : 'ask', target, name, payload)
     // A tell has no answer that the guard would have to see.
-    if (journey === null && (guard === null || origin === null)) return { head, payload }
-    return new PassingMessage(head, payload, origin === null ? null : guard, journey)
+    if (journey === null && (guard === null || origin === null)) return { envelope, payload }
+    return new PassingMessage(envelope, payload, origin === null ? null : guard, journey)
   }
 
   leaving(target: AnyRef, name: string, payload: unknown, kind: 'tell' | 'ask'): void {
     if (!isInternal(target.path)) this.#journey(kind, `${target}`, name, payload)
   }
 
-  handled(head: Head, error: Error | null): void {
-    if (head instanceof PassingMessage) head.handled(error)
+  handled(envelope: Envelope, error: Error | null): void {
+    if (envelope instanceof PassingMessage) envelope.handled(error)
   }
 
   #journey(kind: InterceptedMessage['kind'], target: string, name: string, payload: unknown): Journey | null {
     const interceptors = this.#interceptors
     if (interceptors === null || interceptors.calling) return null
-    const { head, running } = this.#dispatcher
-    const causeId = running !== null && head instanceof PassingMessage ? head.causeId : null
+    const { envelope, running } = this.#dispatcher
+    const causeId = running !== null && envelope instanceof PassingMessage ? envelope.causeId : null
     return new Journey({ id: ++this.#lastId, causeId, kind, target, name, payload }, interceptors, this.#clock)
   }
 }
@@ -112,21 +116,21 @@ class PassingMessage implements Origin {
   readonly #guard: MessageGuard | null
   readonly #journey: Journey | null
 
-  constructor(head: Head, payload: unknown, guard: MessageGuard | null, journey: Journey | null) {
-    this.#inner = typeof head === 'string' ? null : head
-    this.message = typeof head === 'string' ? head : head.message
+  constructor(envelope: Envelope, payload: unknown, guard: MessageGuard | null, journey: Journey | null) {
+    this.#inner = typeof envelope === 'string' ? null : envelope
+    this.message = typeof envelope === 'string' ? envelope : envelope.message
     this.payload = payload
     this.#guard = guard
     this.#journey = journey
   }
 
-  get head(): Origin {
+  get envelope(): Origin {
     return this
   }
 
   /** The wrapped origin, with the present name: `forward` may have changed that. */
-  get original(): Head {
-    return headOf(this.message, this.#inner)
+  get original(): Envelope {
+    return envelopeOf(this.message, this.#inner)
   }
 
   /** The id of the message while its handler runs; null otherwise. */

@@ -1,7 +1,7 @@
 import { Cbor } from '../codec/cbor.ts'
 import { giveUpShared } from '../codec/encoded.ts'
 import { giveUpEncode } from '../codec/fast-encode.ts'
-import { type Head, nameOf } from '../kernel/ask/origin.ts'
+import { type Envelope as LocalEnvelope, nameOf } from '../kernel/ask/origin.ts'
 import { decodeGreeting } from '../network/handshake/greeting.ts'
 import { type Envelope, Kind, ReceivedNames } from '../network/wire/envelopes.ts'
 import { decodeBatch } from '../network/wire/read.ts'
@@ -69,9 +69,9 @@ export interface WorkAtHand {
 /** For simulations: says what a system does when a run does not end. */
 export function workAtHand(system: ActorSystem): WorkAtHand {
   if (!(system instanceof LocalSystem)) return { handled: 0, turn: null, pending: () => null }
-  const { handled, running, head } = system.dispatcher
+  const { handled, running, envelope } = system.dispatcher
   // A step of a lifecycle, such as a set-up, has no message. Neither has a handler that has stashed its message.
-  const name = head == null ? '' : nameOf(head as Head)
+  const name = envelope == null ? '' : nameOf(envelope as LocalEnvelope)
   return { handled, turn: running === null ? null : turnOf(running.path, name), pending: () => pendingIn(system) }
 }
 

@@ -6,7 +6,7 @@ import { onAbort } from '../kernel/ask/abort-signals.ts'
 import { refuse, relayed } from '../kernel/ask/ask-failure.ts'
 import { askingFor, type Caller, callerOf, tellBy } from '../kernel/ask/caller.ts'
 import { OfferError, type OfferFailureReason, type OfferOptions, PendingOffer } from '../kernel/ask/offer.ts'
-import { type Head, nameOf, type Origin, originOf } from '../kernel/ask/origin.ts'
+import { type Envelope, nameOf, type Origin, originOf } from '../kernel/ask/origin.ts'
 import type { CellHost, LocalTarget } from '../kernel/cell/cell-host.ts'
 import { LocalRef } from '../kernel/cell/local-ref.ts'
 import { type Call, conclude, type Outcome, PortOrigin, type RefAddress, type ToThread } from './messages.ts'
@@ -43,7 +43,7 @@ export class OutsideRefs {
       get ref() {
         return ref
       },
-      enqueue: (head, payload) => this.#send(to, head, payload),
+      enqueue: (envelope, payload) => this.#send(to, envelope, payload),
       offer: () => 'full',
       waitForRoom() {},
       addWatcher() {
@@ -85,11 +85,11 @@ export class OutsideRefs {
   }
 
   /** @throws if the payload of a tell cannot be cloned */
-  #send(to: RefAddress, head: Head, payload: unknown): true {
-    const origin = originOf(head)
+  #send(to: RefAddress, envelope: Envelope, payload: unknown): true {
+    const origin = originOf(envelope)
     const timeoutMs = origin?.remainingMs() ?? null
-    const caller = callerOf(head)
-    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(head), payload, null, caller)
+    const caller = callerOf(envelope)
+    if (origin === null || timeoutMs === null) this.#call('tell', to, nameOf(envelope), payload, null, caller)
     else if (origin.begin()) {
       try {
         this.#asks.set(this.#call('ask', to, origin.message, payload, timeoutMs, caller), { origin, to })

@@ -34,9 +34,9 @@ export function consoleSink(system: string, wall?: () => number): LogSink {
   return (level, path, message, data) => {
     if (level !== 'warn' && level !== 'error') return
     const time = wall === undefined ? '' : `${new Date(wall()).toISOString()} `
-    const head = oneLine(`${time}[${system}] ${level} ${path} ${message}`)
-    if (isError(data)) console.error(`${head}\n${stackOf(withCauses(data))}`)
-    else console.error(data === undefined ? head : `${head} ${oneLine(`${JSON.stringify(data, withBigInts)}`)}`)
+    const envelope = oneLine(`${time}[${system}] ${level} ${path} ${message}`)
+    if (isError(data)) console.error(`${envelope}\n${stackOf(withCauses(data))}`)
+    else console.error(data === undefined ? envelope : `${envelope} ${oneLine(`${JSON.stringify(data, withBigInts)}`)}`)
   }
 }
 

@@ -1,8 +1,8 @@
 // Hooks for the routers of `@troupe/strategies`, which make a router's own queue behave like a mailbox.
 import { type Caller, CallerTell } from '../ask/caller.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
-import type { Cell } from '../cell/cell.ts'
-import { QUEUE_TIME_SHARE } from '../cell/life.ts'
+import { Cell } from '../cell/cell.ts'
+import { isAnyRestarting, QUEUE_TIME_SHARE } from '../cell/life.ts'
 import { reserveTimeForRequests, turnEnded } from '../cell/lifecycle.ts'
 import { LocalRef } from '../cell/local-ref.ts'
 import { outletChanged } from '../cell/offers.ts'
@@ -10,6 +10,7 @@ import type { AnyActor } from './context.ts'
 import type { DeadLetterReason } from './dead-letter.ts'
 import type { AnyRef } from './ref.ts'
 import { isStopping } from './stopping.ts'
+import { threadLoadOf } from './threading.ts'
 
 /** Marks an actor whose handlers only pass messages on. It handles its mailbox before any stop, which takes no time. */
 export function asRouter<A extends AnyActor>(definition: A): A {
@@ -137,6 +138,25 @@ export function deadLetter(self: AnyRef, reason: DeadLetterReason, name: string,
 /** The payload of the message that a router is handling. */
 export function currentPayloadOf(self: AnyRef): unknown {
   return cellOf(self).currentPayload
+}
+
+/**
+ * Whether an actor of this node waits for its restart, so that a message would wait with it. It costs a few comparisons.
+ *
+ * @param service name of the first child of an actor that stands for that child
+ * @returns false for an actor of another node, which only that node knows
+ */
+export function isRestarting(ref: AnyRef, service: string): boolean {
+  if (!isAnyRestarting() || !(ref instanceof LocalRef)) return false
+  const { target } = ref
+  if (!(target instanceof Cell)) return false
+  if (awaitsRestart(target)) return true
+  const child = target.oldestChild
+  return child?.givenName === service && awaitsRestart(child)
+}
+
+function awaitsRestart(cell: Cell): boolean {
+  return cell.isRestarting || threadLoadOf(cell.ref).isFailingToStart === true
 }
 
 function cellOf(ref: AnyRef): Cell {

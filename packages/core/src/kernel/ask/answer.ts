@@ -122,18 +122,18 @@ export class UnawaitedAsks {
     answer.silence()
     if (answer.isAwaited || this.#isClosed) return
     this.#failed.set(answer, describe)
-    this.#after(GRACE_MS, () => this.#look(answer))
+    this.#after(GRACE_MS, () => this.#reportIfUnawaited(answer))
   }
 
   /** The system has stopped. Its program can still await what has failed until the next turn. */
   close(scheduler: Scheduler): void {
     this.#isClosed = true
     scheduler.yield(() => {
-      for (const answer of this.#failed.keys()) this.#look(answer)
+      for (const answer of this.#failed.keys()) this.#reportIfUnawaited(answer)
     })
   }
 
-  #look(answer: Answer): void {
+  #reportIfUnawaited(answer: Answer): void {
     const describe = this.#failed.get(answer)
     this.#failed.delete(answer)
     if (describe !== undefined && !answer.isAwaited) this.#report(describe())

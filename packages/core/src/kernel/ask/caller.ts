@@ -1,4 +1,4 @@
-import type { Head, Origin } from './origin.ts'
+import type { Envelope, Origin } from './origin.ts'
 
 /**
  * The identity of a client, as `admit` has returned it: plain data of at most 16 KiB. Declare your own fields once:
@@ -66,11 +66,11 @@ export function callerIn(options: object | undefined): Caller | null {
   return (options as { readonly [FOR_CALLER]?: Caller } | undefined)?.[FOR_CALLER] ?? null
 }
 
-export function callerOf(head: Head | null): Caller | null {
-  return head === null || typeof head === 'string' ? null : (head.caller ?? null)
+export function callerOf(envelope: Envelope | null): Caller | null {
+  return envelope === null || typeof envelope === 'string' ? null : (envelope.caller ?? null)
 }
 
 /** Whether a message was sent with `tell`. */
-export function isTold(head: Head): boolean {
-  return typeof head === 'string' || head instanceof CallerTell
+export function isTold(envelope: Envelope): boolean {
+  return typeof envelope === 'string' || envelope instanceof CallerTell
 }

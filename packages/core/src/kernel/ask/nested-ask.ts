@@ -1,6 +1,6 @@
 import type { Deadline, TimerQueue } from '../../host/timer-queue.ts'
 import type { Dispatcher } from '../dispatch/dispatcher.ts'
-import { askIn, type Head, type Origin } from './origin.ts'
+import { askIn, type Envelope, type Origin } from './origin.ts'
 import { type Asked, PendingAsk } from './pending-ask.ts'
 
 /** The turn of an actor without one: nothing is being handled that an ask could be made for. */
@@ -17,7 +17,7 @@ export abstract class Asker {
   /** Which turn the handler is in that its mailbox waits for; {@link NO_TURN} when it waits for none. */
   abstract readonly pendingTurn: number
   /** The message of that handler. */
-  abstract readonly pendingHead: Head
+  abstract readonly pendingEnvelope: Envelope
   /** When its time for ending in order is over; null unless it is ending. */
   abstract readonly endLimit: Deadline | null
 }
@@ -58,37 +58,37 @@ export class NestedAsk extends PendingAsk {
     return super.begin()
   }
 
-  /** Puts its deadline in where the clock can be spared. @returns true when the clock should be looked at soon */
-  startLocally(timers: TimerQueue, head: unknown): boolean {
-    if (typeof head === 'object' && head !== null) this.endWithAsker(head as Origin)
+  /** Puts its deadline in where the clock can be spared. @returns true when a clock check is needed soon */
+  startLocally(timers: TimerQueue, envelope: unknown): boolean {
+    if (typeof envelope === 'object' && envelope !== null) this.endWithAsker(envelope as Origin)
     if (this.asker.endLimit === null) {
       // A plain tell has a name there; whatever is more has an origin.
-      if (typeof head === 'string') return timers.addLazy(this, this.timeoutMs)
-      if (head instanceof PendingAsk && !head.settled) {
-        const { dueMs } = head
+      if (typeof envelope === 'string') return timers.addLazy(this, this.timeoutMs)
+      if (envelope instanceof PendingAsk && !envelope.settled) {
+        const { dueMs } = envelope
         if (dueMs === null) {
           // Both begin at the same moment.
-          if (head.timeoutMs <= this.timeoutMs) this.limit(head.timeoutMs)
+          if (envelope.timeoutMs <= this.timeoutMs) this.limit(envelope.timeoutMs)
           return timers.addLazy(this, this.timeoutMs)
         }
         const { toldMs } = timers
         if (dueMs > toldMs) {
           if (dueMs <= Math.ceil(toldMs + this.timeoutMs)) {
-            this.limit(head.timeoutMs)
+            this.limit(envelope.timeoutMs)
             this.#limitMs = dueMs
           }
           return timers.addLazy(this, this.timeoutMs)
         }
       }
     }
-    this.start(timers, head)
+    this.start(timers, envelope)
     return false
   }
 
   /** Puts its deadline in: its own time, or what is left to whoever waits for the asker, or to the asker itself. */
-  start(timers: TimerQueue, head: unknown): void {
+  start(timers: TimerQueue, envelope: unknown): void {
     const { endLimit } = this.asker
-    const toAsker = typeof head === 'object' && head !== null ? (head as Origin).remainingMs() : null
+    const toAsker = typeof envelope === 'object' && envelope !== null ? (envelope as Origin).remainingMs() : null
     const toEnd = endLimit === null ? null : Math.max(0, timers.remainingMs(endLimit))
     const leftMs = Math.min(toAsker ?? Number.POSITIVE_INFINITY, toEnd ?? Number.POSITIVE_INFINITY)
     if (leftMs <= this.timeoutMs) this.limit(leftMs)
@@ -102,9 +102,9 @@ export class NestedAsk extends PendingAsk {
     this.startNow(timers)
   }
 
-  private endWithAsker(head: Origin): void {
-    const asked = askIn(head)
-    const { roundTripMs = 0 } = asked
+  private endWithAsker(envelope: Origin): void {
+    const asked = askIn(envelope)
+    const roundTripMs = asked.load?.roundTripMs ?? 0
     if (roundTripMs > 0) this.roundTripMs = roundTripMs
     this.endWith(asked)
   }
@@ -136,7 +136,7 @@ export class NestedAsk extends PendingAsk {
 export function turnOf(asker: Asker, dispatcher: Dispatcher): number {
   const pending = asker.pendingTurn
   if (pending !== NO_TURN) return pending
-  return dispatcher.head === undefined ? OUT_OF_TURN : dispatcher.turn
+  return dispatcher.envelope === undefined ? OUT_OF_TURN : dispatcher.turn
 }
 
 /** An incarnation has ended: nobody is there any more to get the answers. */

@@ -1,6 +1,5 @@
-import type { Cancellable } from '../../host/runtime.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
-import type { EarlierQueue } from '../overload/admission.ts'
+import type { AskLoad } from '../overload/ask-load.ts'
 import type { Caller } from './caller.ts'
 
 /**
@@ -22,23 +21,8 @@ export interface Origin {
   readonly caller?: Caller | null
   /** The option `id` of a local ask to a replicated actor. */
   readonly requestId?: string | undefined
-  /** Whether it is an ask that admission control may refuse. */
-  readonly isRefusable?: boolean
-  /** The whole time of an ask, in ms. */
-  readonly timeoutMs?: number
-  /** The round trip to the node of its caller, in ms. */
-  readonly roundTripMs?: number
-  /** The queue of the `node` that has passed the ask on. */
-  readonly earlierQueue?: EarlierQueue | null
-  /**
-   * The ids of the `InFlightLimit`s whose handlers wait for this ask, directly or through other asks. It is empty for the ask of another
-   * local actor, and null if no actor is known to wait.
-   */
-  readonly heldLimits?: readonly number[] | null
-  /** Only an ask of another node has it: a timer that `begin` and any answer cancel. */
-  waitLimit?: Cancellable | null
-  /** For a placeholder: the `InFlightLimit.nextArrival` of the message that it stands for. */
-  readonly arrival?: number | undefined
+  /** The data of overload control. Read it with `loadOf`. */
+  readonly load?: AskLoad
   /** Whether an actor has made the ask to learn of the end of somebody's tell. */
   readonly isForTell?: boolean
   /** See `markHandled`. */
@@ -73,15 +57,15 @@ export interface Origin {
  */
 export type AbandonReason = DeadLetterReason | 'timeout'
 
-/** How a message is queued beside its payload: by its name, or by what stands behind it, which has the name. */
-export type Head = string | Origin
+/** What is queued beside a payload: the name of a plain tell, or else an origin, which has the name. A `Mailbox` calls it `head`. */
+export type Envelope = string | Origin
 
-export function nameOf(head: Head): string {
-  return typeof head === 'string' ? head : head.message
+export function nameOf(envelope: Envelope): string {
+  return typeof envelope === 'string' ? envelope : envelope.message
 }
 
-export function originOf(head: Head): Origin | null {
-  return typeof head === 'string' ? null : head
+export function originOf(envelope: Envelope): Origin | null {
+  return typeof envelope === 'string' ? null : envelope
 }
 
 /** An origin without the wrappers of hooks and traces. */
@@ -91,13 +75,17 @@ export function askIn(origin: Origin): Origin {
   return ask
 }
 
+export function loadOf(origin: Origin): AskLoad | undefined {
+  return askIn(origin).load
+}
+
 /** Whether the message is an ask whose caller still waits. */
 export function isAwaited(origin: Origin | null): boolean {
   return (origin?.remainingMs() ?? 0) > 0
 }
 
-/** The head of a message that may have somebody behind it. */
-export function headOf(name: string, origin: Origin | null): Head {
+/** The envelope of a message. It gives the origin that name. */
+export function envelopeOf(name: string, origin: Origin | null): Envelope {
   if (origin === null) return name
   if (origin.message === name) return origin
   if (origin.rename !== undefined) origin.rename(name)

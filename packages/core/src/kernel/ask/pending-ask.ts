@@ -3,6 +3,7 @@ import { currentScope, type Scope } from '../../host/scope.ts'
 import { Deadline, type LazyTimeout, type TimerQueue } from '../../host/timer-queue.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { EarlierQueue } from '../overload/admission.ts'
+import type { AskLoad } from '../overload/ask-load.ts'
 import { AbortTasks, onAbort } from './abort-signals.ts'
 import { Answer, type UnawaitedAsks } from './answer.ts'
 import {
@@ -16,7 +17,7 @@ import {
 } from './ask.ts'
 import { abandonHandled, endedWithAsker, markHandlerRan, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
-import { type AbandonReason, askIn, type Origin } from './origin.ts'
+import { type AbandonReason, askIn, loadOf, type Origin } from './origin.ts'
 
 /** The asked ref. It makes its path only when somebody reads it. */
 export interface Asked {
@@ -128,7 +129,7 @@ class AskDeadline extends Deadline {
  * - `abandoned`: a handler may have seen it, and no answer will come. Outcome `unknown`
  * - `expire`, `giveUp`: the asking side does not wait any longer. Outcome `unknown` if the message was sent, else `not-sent`
  */
-export class PendingAsk implements Origin, LazyTimeout {
+export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   message: string
   timeoutMs: number
   readonly #target: Asked
@@ -150,6 +151,10 @@ export class PendingAsk implements Origin, LazyTimeout {
     scope.askStarted?.()
   }
 
+  get load(): AskLoad {
+    return this
+  }
+
   /** It is inherited from the ask for which this one is made. */
   get roundTripMs(): number {
     return this.#more === null ? 0 : this.#more.roundTripMs
@@ -163,7 +168,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   get earlierQueue(): EarlierQueue | null {
     const more = this.#more
     if (more === null) return null
-    return more.earlierQueue ?? (more.original && askIn(more.original).earlierQueue) ?? null
+    return more.earlierQueue ?? (more.original && loadOf(more.original)?.earlierQueue) ?? null
   }
 
   get requestId(): string | undefined {
@@ -255,7 +260,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.#state |= HANDLER_MISSING
   }
 
-  /** Its time begins now: for asks that take a look at the clock anyway. */
+  /** Its time begins now: for asks that read the clock anyway. */
   startNow(timers: TimerQueue): void {
     this.#deadline = new AskDeadline(this)
     timers.add(this.#deadline, this.timeoutMs)
@@ -283,11 +288,11 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.timeoutMs = leftMs
   }
 
-  /** Ends with `head`, which its asker is handling, if a signal ends that. */
-  protected endWith(head: Origin): void {
-    if (head.isAbortable !== true) return
+  /** Ends with `envelope`, which its asker is handling, if a signal ends that. */
+  protected endWith(envelope: Origin): void {
+    if (envelope.isAbortable !== true) return
     this.#state |= ABORTABLE
-    this.rare.unfollow = head.whenAborted!(() => this.abortWithAsker())
+    this.rare.unfollow = envelope.whenAborted!(() => this.abortWithAsker())
   }
 
   get isAbortable(): boolean {

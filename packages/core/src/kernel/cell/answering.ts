@@ -4,8 +4,8 @@ import { Forwarded } from '../actor/protocol.ts'
 import { type ActorRef, type AnyRef, asActorRef } from '../actor/ref.ts'
 import { callerOf, tellBy } from '../ask/caller.ts'
 import type { EndedMessage } from '../ask/late-answers.ts'
-import { type Head, nameOf } from '../ask/origin.ts'
-import { markHandledBy } from '../overload/refusals.ts'
+import { type Envelope, nameOf } from '../ask/origin.ts'
+import { markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import { expectForwarded } from './finishing.ts'
 import { GoneTarget, LocalRef } from './local-ref.ts'
@@ -13,13 +13,13 @@ import { GoneTarget, LocalRef } from './local-ref.ts'
 /** A message whose handler has begun. Code that takes over its answer clears `origin`. */
 export interface Message extends EndedMessage {
   /** Null outside of a handler, and once the message is stashed. */
-  head: Head | null
+  envelope: Envelope | null
   readonly payload: unknown
 }
 
 /** Takes over the answer to the current message. */
 export function takeCurrent(cell: Cell): Message {
-  return { head: cell.current, payload: cell.currentPayload, origin: cell.takeOrigin(), turn: cell.pendingTurn }
+  return { envelope: cell.current, payload: cell.currentPayload, origin: cell.takeOrigin(), turn: cell.pendingTurn }
 }
 
 /** The number of handlers that are awaiting something. */
@@ -52,12 +52,12 @@ export function relay(ctx: { readonly self: AnyRef }, to: AnyRef, name?: string,
 }
 
 function passOn(cell: Cell, message: Message, to: ActorRef<never>, name: string | undefined, payload: unknown): void {
-  const { head, origin: taken } = message
-  if (name === undefined && head === null) throw new NoMessageError(cell.path, 'forward')
-  const sentName = name ?? nameOf(head!)
+  const { envelope, origin: taken } = message
+  if (name === undefined && envelope === null) throw new NoMessageError(cell.path, 'forward')
+  const sentName = name ?? nameOf(envelope!)
   message.origin = null
   // The other actor takes over an ask. A timer or notice of this actor becomes a plain message there.
-  const origin = taken?.remainingMs() == null ? tellBy(callerOf(head), sentName) : taken
+  const origin = taken?.remainingMs() == null ? tellBy(callerOf(envelope), sentName) : taken
   if (origin?.isHandled === true && to instanceof LocalRef) expectForwarded(to)
   to.deliver(sentName, name === undefined ? message.payload : payload, origin)
 }

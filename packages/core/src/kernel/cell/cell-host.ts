@@ -7,7 +7,7 @@ import type { ActorRef, AnyRef, Ref } from '../actor/ref.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { UnawaitedAsk, UnawaitedAsks } from '../ask/answer.ts'
 import type { OfferFailureReason, PendingOffer } from '../ask/offer.ts'
-import type { Head, Origin } from '../ask/origin.ts'
+import type { Envelope, Origin } from '../ask/origin.ts'
 import type { StuckHandlers } from '../diagnostics/stuck-handlers.ts'
 import type { Tracing } from '../diagnostics/tracing.ts'
 import type { AskCycle, WaitGraph } from '../diagnostics/wait-graph.ts'
@@ -76,11 +76,15 @@ export interface MessageHooks {
    * @returns what to queue in its place; null when it goes nowhere, and whoever waits has been told
    * @throws {NotSerializableError | FrameTooLargeError} for a tell that may not pass
    */
-  passing(target: string, head: Head, payload: unknown): { readonly head: Head; readonly payload: unknown } | null
+  passing(
+    target: string,
+    envelope: Envelope,
+    payload: unknown,
+  ): { readonly envelope: Envelope; readonly payload: unknown } | null
   /** A message is about to be sent to an actor of another node. */
   leaving(target: AnyRef, name: string, payload: unknown, kind: 'tell' | 'ask'): void
-  /** The handler of the message with that head has ended. */
-  handled(head: Head, error: Error | null): void
+  /** The handler of the message with that envelope has ended. */
+  handled(envelope: Envelope, error: Error | null): void
 }
 
 /** An actor's handler as long as its promise is pending. The object serves one handler after the other. */
@@ -123,11 +127,11 @@ export interface LocalTarget {
   /** A counter that changes whenever the actor takes a message that had to wait. */
   readonly taken: number
   /** @returns false if the mailbox rejected the message */
-  enqueue(head: Head, payload: unknown): boolean
+  enqueue(envelope: Envelope, payload: unknown): boolean
   /** Queues a message if the mailbox has room and no offer is waiting. @returns null, or the reason for the rejection */
-  offer(head: Head, payload: unknown): OfferFailureReason | 'full' | null
+  offer(envelope: Envelope, payload: unknown): OfferFailureReason | 'full' | null
   /** Queues the message of `offer` as soon as there is room for it and all who came before have had theirs. */
-  waitForRoom(offer: PendingOffer, payload: unknown, head?: Head): void
+  waitForRoom(offer: PendingOffer, payload: unknown, envelope?: Envelope): void
   addWatcher(watcher: Watcher): void
   removeWatcher(watcher: Watcher): void
   /** Fails the actor, because a linked actor terminated abnormally. */

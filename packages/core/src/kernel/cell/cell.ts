@@ -8,15 +8,14 @@ import type { Watcher } from '../actor/watcher.ts'
 import { answerWith } from '../ask/late-answers.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
 import type { PendingOffer } from '../ask/offer.ts'
-import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type Envelope, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { type ActorInfo, infoOf } from '../diagnostics/inspect.ts'
-import { TracedHead, untraced } from '../diagnostics/tracing.ts'
+import { whyLateAt } from '../diagnostics/lateness.ts'
+import { TracedEnvelope, untraced } from '../diagnostics/tracing.ts'
 import type { Dispatcher, Runnable } from '../dispatch/dispatcher.ts'
 import { Fifo } from '../mailbox/fifo.ts'
 import type { Admission } from '../overload/admission.ts'
-import { whyLateAt } from '../overload/lateness.ts'
-import { admit, needsAdmission } from '../overload/refusals.ts'
-import { Slots } from '../overload/slots.ts'
+import { needsAdmission, onTurn, Slots } from '../overload/gate.ts'
 import { type Circumstances, IN_A_TURN } from '../supervision/judge.ts'
 import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
@@ -27,25 +26,25 @@ import { Incarnation } from './incarnation.ts'
 import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
 import { LocalRef } from './local-ref.ts'
+import { postStart, receiveQueued, scheduleRun } from './mailbox-runs.ts'
 import { MODES } from './modes.ts'
 import * as offers from './offers.ts'
 import { isHandlers, promiseOf } from './promise-of.ts'
-import { enqueueQueued } from './queueing.ts'
+import { enqueueSlowly } from './queueing.ts'
 import { awaitSetup, setupFailed } from './setup.ts'
 import { emptyStash } from './stash.ts'
 import { awaitTurn, handleTraced, type PendingTurn, turnFailed } from './turns.ts'
-import { postStart, receiveQueued, scheduleVisit } from './visits.ts'
 import { type Handler, Waiting, waitingIn } from './waiting.ts'
 
 const { DIRECT, DISTURBED, LAST, QUEUED } = MODES
 
 /**
  * One running actor: its state, and the fast path of its messages. The other files of this folder work on a cell: `queueing.ts` fills its
- * own queues, `visits.ts` empties them, `turns.ts` and `setup.ts` have failed and pending handlers and setups, and `lifecycle.ts` restarts and stops.
+ * own queues, `mailbox-runs.ts` empties them, `turns.ts` and `setup.ts` have failed and pending handlers and setups, and `lifecycle.ts` restarts and stops.
  *
  * A message passes through `enqueue`, the dispatcher's ring, `receive`, `handleTell` or `handleFrom`, the handler. As long as
  * the actor has fewer messages than one turn allows, the ring is its mailbox: no message is queued twice, and an idle actor has no
- * queue. Otherwise messages wait in the queues of `Waiting`, and an entry of the ring leads to a visit.
+ * queue. Otherwise messages wait in the queues of `Waiting`, and an entry of the ring leads to a mailbox run.
  *
  * There may be millions of cells, so their size counts. Rarely used fields are in `Waiting` and `Life`, which are created
  * lazily. Members are `private`, not `#private`: `#methods` mark each instance, which takes 8 bytes.
@@ -106,7 +105,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.mode = QUEUED
     const { mailbox } = this.options
     if (mailbox === undefined) return
-    this.ownWaiting.mailbox = mailbox.create((head, payload) => this.undelivered('mailbox-full', head as Head, payload))
+    this.ownWaiting.mailbox = mailbox.create((envelope, payload) =>
+      this.undelivered('mailbox-full', envelope as Envelope, payload),
+    )
   }
 
   private limitInFlight(): void {
@@ -117,19 +118,19 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   // The path of a message
 
   /** Appends a message to the mailbox. @returns false when the mailbox has rejected it */
-  enqueue(head: Head, payload: unknown): boolean {
-    if (this.mode !== DIRECT || this.inRing >= this.dispatcher.room) return enqueueQueued(this, head, payload)
+  enqueue(envelope: Envelope, payload: unknown): boolean {
+    if (this.mode !== DIRECT || this.inRing >= this.dispatcher.room) return enqueueSlowly(this, envelope, payload)
     this.inRing++
-    this.dispatcher.post(this, head, payload)
+    this.dispatcher.post(this, envelope, payload)
     return true
   }
 
   /** Handles an entry of the ring. */
-  receive(head: unknown, payload: unknown): void {
-    if (this.mode !== DIRECT) return void receiveQueued(this, head, payload)
+  receive(envelope: unknown, payload: unknown): void {
+    if (this.mode !== DIRECT) return void receiveQueued(this, envelope, payload)
     this.inRing--
-    if (typeof head === 'string') this.handleTell(head, payload)
-    else this.handleFrom(head as Origin, payload)
+    if (typeof envelope === 'string') this.handleTell(envelope, payload)
+    else this.handleFrom(envelope as Origin, payload)
     if (this.mode !== DIRECT) {
       if ((this.mode & LAST) !== 0) this.endWithTurn()
     } else if (this.dispatcher.slow === true && this.inRing > 0) {
@@ -140,25 +141,25 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   /** Handles a message from the actor's own queues. */
-  handle(head: Head, payload: unknown): void {
-    if (this.state === STOPPING && !lifecycle.takesWhileStopping(this, head, payload)) return
-    if (typeof head === 'string') this.handleTell(head, payload)
-    else this.handleFrom(head, payload)
+  handle(envelope: Envelope, payload: unknown): void {
+    if (this.state === STOPPING && !lifecycle.takesWhileStopping(this, envelope, payload)) return
+    if (typeof envelope === 'string') this.handleTell(envelope, payload)
+    else this.handleFrom(envelope, payload)
     const { hooks } = this.host
-    if (hooks !== null && this.pendingOwn === null) hooks.handled(untraced(head), null)
+    if (hooks !== null && this.pendingOwn === null) hooks.handled(untraced(envelope), null)
   }
 
   /** Calls the handler of a plain tell. */
   private handleTell(name: string, payload: unknown): void {
     const { dispatcher } = this
-    dispatcher.head = name
+    dispatcher.envelope = name
     dispatcher.payload = payload
     let result: unknown
     try {
       result =
         name === this.firstName ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
     } catch (thrown) {
-      turnFailed(this, null, null, toError(thrown), dispatcher.head)
+      turnFailed(this, null, null, toError(thrown), dispatcher.envelope)
       return
     }
     // Most handlers of tells return undefined. This check takes one comparison, and the check for a promise ten.
@@ -169,18 +170,18 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** Calls the handler of a message with an origin: an ask, a tick or a notification. */
   private handleFrom(origin: Origin, payload: unknown): void {
-    if (needsAdmission(this, origin)) admit(this, origin, payload, handleAdmitted)
+    if (needsAdmission(this, origin)) onTurn(this, origin, payload, handleAdmitted)
     else this.handleAdmitted(origin, payload)
   }
 
   handleAdmitted(origin: Origin, payload: unknown): void {
     if (!origin.begin()) {
-      if (origin instanceof TracedHead) handleTraced(this, origin, payload)
+      if (origin instanceof TracedEnvelope) handleTraced(this, origin, payload)
       return
     }
     const { dispatcher } = this
     const name = origin.message
-    dispatcher.head = origin
+    dispatcher.envelope = origin
     dispatcher.payload = payload
     this.origin = origin
     let result: unknown
@@ -188,7 +189,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       const isCached = name === this.firstName && origin.caller == null
       result = isCached ? this.firstHandler.call(this.handlers, payload) : callHandler(this, name, payload)
     } catch (thrown) {
-      turnFailed(this, origin, this.takeOrigin(), toError(thrown), dispatcher.head)
+      turnFailed(this, origin, this.takeOrigin(), toError(thrown), dispatcher.envelope)
       return
     }
     const promise = typeof result === 'object' || typeof result === 'function' ? promiseOf(result) : null
@@ -246,19 +247,19 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.waiting?.taken ?? 0
   }
 
-  offer(head: Head, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
-    return offers.offer(this, head, payload)
+  offer(envelope: Envelope, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
+    return offers.offer(this, envelope, payload)
   }
 
-  waitForRoom(offer: PendingOffer, payload: unknown, head: Head = offer.message): void {
-    offers.waitForRoom(this, offer, payload, head)
+  waitForRoom(offer: PendingOffer, payload: unknown, envelope: Envelope = offer.message): void {
+    offers.waitForRoom(this, offer, payload, envelope)
   }
 
-  undelivered(reason: DeadLetterReason, head: Head, payload: unknown): void {
+  undelivered(reason: DeadLetterReason, envelope: Envelope, payload: unknown): void {
     const { host } = this
-    if (host.isStopping && isLostAtStop(this, reason, head))
-      host.dropped(reason, this.path, nameOf(head), payload, originOf(head))
-    else host.undelivered(reason, this.path, nameOf(head), payload, originOf(head))
+    if (host.isStopping && isLostAtStop(this, reason, envelope))
+      host.dropped(reason, this.path, nameOf(envelope), payload, originOf(envelope))
+    else host.undelivered(reason, this.path, nameOf(envelope), payload, originOf(envelope))
   }
 
   get canHandle(): boolean {
@@ -267,10 +268,10 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return waiting === null || !(waiting.busy || waiting.suspended)
   }
 
-  /** Posts a visit if a queued message can be handled. Call it whenever that may have changed. */
+  /** Posts a mailbox run if a queued message can be handled. Call it whenever that may have changed. */
   schedule(): void {
     // Messages in the ring come first. The last one calls this method again.
-    if (this.mode !== DIRECT && this.inRing === 0) scheduleVisit(this)
+    if (this.mode !== DIRECT && this.inRing === 0) scheduleRun(this)
   }
 
   /** Switches to the actor's own queues. Call it whenever its state or its queues change. */
@@ -329,10 +330,10 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   // The current message, for the context
 
   /** Null outside of handlers, as in the setup and in cleanups, and after the message was stashed. */
-  get current(): Head | null {
+  get current(): Envelope | null {
     const turn = this.pendingOwn
-    if (turn !== null) return turn.head
-    return this.dispatcher.running === this ? ((this.dispatcher.head as Head | undefined) ?? null) : null
+    if (turn !== null) return turn.envelope
+    return this.dispatcher.running === this ? ((this.dispatcher.envelope as Envelope | undefined) ?? null) : null
   }
 
   get currentPayload(): unknown {
@@ -369,9 +370,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.pendingOwn?.number ?? NO_TURN
   }
 
-  get pendingHead(): Head {
+  get pendingEnvelope(): Envelope {
     const { waiting } = this
-    return waiting?.busy ? (waiting.turn?.head ?? '') : ''
+    return waiting?.busy ? (waiting.turn?.envelope ?? '') : ''
   }
 
   get endLimit(): Deadline | null {
@@ -380,20 +381,20 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   /** Calls `ask` so that it ends with this actor. @param request the message whose deadline and abort it inherits after an await */
-  asking<T>(ask: () => T, request: Head | null): T {
+  asking<T>(ask: () => T, request: Envelope | null): T {
     const { dispatcher } = this
-    const { running, head } = dispatcher
+    const { running, envelope } = dispatcher
     if (running === this && (!this.busy || this.waiting!.interleaving)) return ask()
     // Outside of a turn, the dispatcher's cached time may be old.
     if (running === null) dispatcher.startLazyTimeouts()
     dispatcher.running = this
-    dispatcher.head = request ?? undefined
+    dispatcher.envelope = request ?? undefined
     try {
       const slots = this.waiting?.slots
       return slots != null && currentScope() === undefined ? slots.asking(ask) : ask()
     } finally {
       dispatcher.running = running
-      dispatcher.head = head
+      dispatcher.envelope = envelope
     }
   }
 

@@ -2,10 +2,10 @@
 
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { threadLoadOf } from '../actor/threading.ts'
-import { askIn, type Head, originOf } from '../ask/origin.ts'
+import { askIn, type Envelope, originOf } from '../ask/origin.ts'
 import { Fifo } from '../mailbox/fifo.ts'
-import { isBuiltIn } from '../overload/refusals.ts'
 import { STOPPING } from '../supervision/states.ts'
+import { isBuiltIn } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import type { LocalTarget } from './cell-host.ts'
 import type { Ending } from './life.ts'
@@ -39,20 +39,20 @@ export function hasTellsToFinish(cell: Cell): boolean {
   if (cell.inRing > 0) return true
   if (waiting === null || waiting.suspended) return false
   return [waiting.unstashed, waiting.interleaved, waiting.deferred, waiting.mailbox].some((queue) =>
-    queue instanceof Fifo ? queue.some((head) => isTell(head as Head)) : (queue?.size ?? 0) > 0,
+    queue instanceof Fifo ? queue.some((envelope) => isTell(envelope as Envelope)) : (queue?.size ?? 0) > 0,
   )
 }
 
 /** Whether a dead letter is a tell of the user that a stop has cost. */
-export function isLostAtStop(cell: Cell, reason: DeadLetterReason, head: Head): boolean {
+export function isLostAtStop(cell: Cell, reason: DeadLetterReason, envelope: Envelope): boolean {
   const isUsers = !isBuiltIn(cell) || cell.actor.isRouter === true
-  return (reason === 'stopping' || reason === 'stopped') && isUsers && isTell(head)
+  return (reason === 'stopping' || reason === 'stopped') && isUsers && isTell(envelope)
 }
 
 /** A router or another node may have given a tell an origin. */
-function isTell(head: Head): boolean {
-  if (typeof head === 'string') return true
-  return !head.own && (head.remainingMs() === null || askIn(head).isForTell === true)
+function isTell(envelope: Envelope): boolean {
+  if (typeof envelope === 'string') return true
+  return !envelope.own && (envelope.remainingMs() === null || askIn(envelope).isForTell === true)
 }
 
 /** Whether a caller waits for a request that is deferred, stashed, or forwarded into the mailbox. */
@@ -71,12 +71,12 @@ function awaitsMessages({ incarnation, waiting }: Cell, { byItself }: Ending): b
  * Whether a stopping actor handles a message. A tell may be the report that a deferred reply waits for, unless the actor has
  * stopped itself, and so expects nothing more from others.
  */
-export function isNeeded(cell: Cell, head: Head): boolean {
+export function isNeeded(cell: Cell, envelope: Envelope): boolean {
   const { ending } = cell
   if (ending?.isFinishing !== true) return false
-  const origin = originOf(head)
+  const origin = originOf(envelope)
   // A pending handler may still defer its reply.
   if (origin?.own === true) return cell.busy || awaitsMessages(cell, ending)
   if (ending.byItself) return false
-  return isTell(head) ? awaitsMessages(cell, ending) : askIn(origin!).isHandled === true
+  return isTell(envelope) ? awaitsMessages(cell, ending) : askIn(origin!).isHandled === true
 }

@@ -13,11 +13,11 @@ import { abortable, sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
 import { type Caller, callerOf } from '../ask/caller.ts'
 import { type LateAnswers, lateReply } from '../ask/late-answers.ts'
-import { type Head, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
+import { type Envelope, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
 import { asDeclined } from '../ask/replied.ts'
-import { isBuiltIn, markHandledBy } from '../overload/refusals.ts'
 import { BY_WORK } from '../supervision/judge.ts'
 import { countPending, forward, type Message, takeCurrent } from './answering.ts'
+import { isBuiltIn, markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import type { SubscribeOptions } from './cell-host.ts'
 import { childNamed, stopChild } from './children.ts'
@@ -93,16 +93,16 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   /** The message whose handler or task the running code belongs to. */
-  protected get message(): Head | null {
+  protected get message(): Envelope | null {
     const cell = this.#cell
-    return cell.dispatcher.running === cell ? cell.current : (workOf(cell)?.head ?? null)
+    return cell.dispatcher.running === cell ? cell.current : (workOf(cell)?.envelope ?? null)
   }
 
   /** After an await: the message of the pending handler that the running code belongs to. */
-  protected get awaitedRequest(): Head | null {
+  protected get awaitedRequest(): Envelope | null {
     const cell = this.#cell
     const work = workOf(cell)
-    if (work?.kind === 'interleaved') return work.head
+    if (work?.kind === 'interleaved') return work.envelope
     return work?.kind === 'blocking' && !this.mayBeOtherWork ? cell.current : null
   }
 
@@ -242,7 +242,7 @@ export class Incarnation implements Context<AnyProtocol> {
   task(work: (signal: AbortSignal) => unknown): void {
     this.check('task')
     const { request, signal, own } = this
-    const task: Work = { cell: this.#cell, kind: 'task', head: this.message }
+    const task: Work = { cell: this.#cell, kind: 'task', envelope: this.message }
     run(() => follow(task, () => work(signal)), own).catch((reason) => this.workFailed(reason, request))
   }
 
@@ -420,9 +420,9 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   /** Fails the reply that a handler has deferred before it threw. Without a restart, its caller would wait for the timeout. */
-  failReplyTo(head: Origin | string | null, error: Error): void {
-    if (head === null || typeof head === 'string') return
-    this.#resources?.failReplyTo(head, error)
+  failReplyTo(envelope: Origin | string | null, error: Error): void {
+    if (envelope === null || typeof envelope === 'string') return
+    this.#resources?.failReplyTo(envelope, error)
   }
 
   /** Calls `task` when this incarnation ends, after its cleanups. */

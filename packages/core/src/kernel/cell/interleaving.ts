@@ -1,12 +1,12 @@
 import { toError } from '../../host/errors.ts'
 import { RenewedSet } from '../../host/renewed.ts'
 import { answerWith } from '../ask/late-answers.ts'
-import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
-import { TracedHead, untraced } from '../diagnostics/tracing.ts'
+import { type Envelope, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { TracedEnvelope, untraced } from '../diagnostics/tracing.ts'
 import { TURN_MESSAGES } from '../dispatch/dispatcher.ts'
 import { Fifo, UnboundedMailbox } from '../mailbox/fifo.ts'
 import type { Mailbox } from '../mailbox/mailbox.ts'
-import { admit, needsAdmission } from '../overload/refusals.ts'
+import { needsAdmission, onTurn } from '../overload/gate.ts'
 import { RUNNING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import type { PendingHandler } from './cell-host.ts'
@@ -21,11 +21,11 @@ import type { Waiting } from './waiting.ts'
  * that have to wait, but no other interleaved one.
  */
 
-/** An entry of the ring that is no message: look into the queue of interleaved messages. */
-export const VISIT_INTERLEAVED: unknown = Object.freeze({ entry: 'visit-interleaved' })
+/** An entry of the ring that is no message: it handles the next interleaved one. */
+export const INTERLEAVED_RUN: unknown = Object.freeze({ entry: 'interleaved run' })
 
 /** Queues a message for a handler beside the pending one. @returns false if it has to wait in the mailbox */
-export function enqueue(cell: Cell, waiting: Waiting, mailbox: Mailbox, head: Head, payload: unknown): boolean {
+export function enqueue(cell: Cell, waiting: Waiting, mailbox: Mailbox, envelope: Envelope, payload: unknown): boolean {
   // A bounded mailbox stays bounded: no more than one turn allows may bypass it. Messages still in the ring come first.
   const hasRoom = mailbox instanceof UnboundedMailbox || (waiting.interleaved?.size ?? 0) < TURN_MESSAGES
   if (!hasRoom || cell.inRing > 0) {
@@ -34,7 +34,7 @@ export function enqueue(cell: Cell, waiting: Waiting, mailbox: Mailbox, head: He
   }
   if (!mayOvertake(cell, waiting)) return false
   waiting.interleaved ??= new Fifo()
-  waiting.interleaved.push(head, payload)
+  waiting.interleaved.push(envelope, payload)
   post(cell, waiting)
   return true
 }
@@ -51,7 +51,7 @@ function interleaves(cell: Cell, { busy, suspended }: Waiting): boolean {
   return busy && !suspended && cell.state === RUNNING && !cell.isSettingUp
 }
 
-/** Posts a visit if a message waits that may be handled. */
+/** Posts a run if a message waits that may be handled. */
 export function schedule(cell: Cell, waiting: Waiting, names: ReadonlySet<string>): void {
   if (!interleaves(cell, waiting)) return
   if (waiting.unsorted) sort(waiting, names)
@@ -62,7 +62,7 @@ function post(cell: Cell, waiting: Waiting): void {
   if (waiting.interleavedPosted || waiting.interleaved === null || waiting.interleaved.size === 0) return
   if (waiting.slots !== null) return void waiting.slots.request()
   waiting.interleavedPosted = true
-  cell.dispatcher.post(cell, VISIT_INTERLEAVED, undefined)
+  cell.dispatcher.post(cell, INTERLEAVED_RUN, undefined)
 }
 
 /** Moves messages of these names into `interleaved`, the oldest first. */
@@ -78,7 +78,7 @@ function sort(waiting: Waiting, names: ReadonlySet<string>): void {
     mailbox instanceof UnboundedMailbox ? mailbox : null,
   ]) {
     while (queue?.take()) {
-      const place = names.has(nameOf(queue.head as Head)) ? interleaved : deferred
+      const place = names.has(nameOf(queue.head as Envelope)) ? interleaved : deferred
       place.push(queue.head, queue.payload)
     }
   }
@@ -87,37 +87,37 @@ function sort(waiting: Waiting, names: ReadonlySet<string>): void {
   waiting.deferred = deferred
 }
 
-export function visit(cell: Cell): void {
+export function runNext(cell: Cell): void {
   const waiting = cell.ownWaiting
   const { interleaved } = waiting
   waiting.interleavedPosted = false
   if (interleaved !== null && interleaves(cell, waiting) && interleaved.take())
-    handle(cell, interleaved.head as Head, interleaved.payload)
+    handle(cell, interleaved.head as Envelope, interleaved.payload)
   else cell.dispatcher.putAside()
   cell.schedule()
 }
 
-export function handle(cell: Cell, head: Head, payload: unknown): void {
-  if (typeof head !== 'string' && needsAdmission(cell, head)) admit(cell, head, payload, runTurn)
-  else runTurn(cell, head, payload)
+export function handle(cell: Cell, envelope: Envelope, payload: unknown): void {
+  if (typeof envelope !== 'string' && needsAdmission(cell, envelope)) onTurn(cell, envelope, payload, runTurn)
+  else runTurn(cell, envelope, payload)
 }
 
-function runTurn(cell: Cell, queued: Head, payload: unknown): void {
-  const head = untraced(queued)
-  const origin = originOf(head)
+function runTurn(cell: Cell, queued: Envelope, payload: unknown): void {
+  const envelope = untraced(queued)
+  const origin = originOf(envelope)
   if (origin !== null && !origin.begin()) return
   const { dispatcher } = cell
   const waiting = cell.ownWaiting
   const pending = cell.origin
-  dispatcher.head = head
+  dispatcher.envelope = envelope
   dispatcher.payload = payload
   cell.origin = origin
   waiting.interleaving = true
   let result: unknown
   let failure: Error | null = null
   try {
-    const call = (): unknown => callHandler(cell, nameOf(head), payload)
-    result = queued instanceof TracedHead ? queued.call(call) : call()
+    const call = (): unknown => callHandler(cell, nameOf(envelope), payload)
+    result = queued instanceof TracedEnvelope ? queued.call(call) : call()
   } catch (thrown) {
     failure = toError(thrown)
   }
@@ -125,18 +125,23 @@ function runTurn(cell: Cell, queued: Head, payload: unknown): void {
   waiting.interleaving = false
   cell.origin = pending
   const promise = promiseOf(result)
-  if (promise !== null) return void awaitTurn(cell, promise, head, answerTo)
-  if (failure !== null) return void turnFailed(cell, head, answerTo, failure)
+  if (promise !== null) return void awaitTurn(cell, promise, envelope, answerTo)
+  if (failure !== null) return void turnFailed(cell, envelope, answerTo, failure)
   if (answerTo !== null) answerWith(answerTo, result, cell)
-  cell.host.hooks?.handled(head, null)
+  cell.host.hooks?.handled(envelope, null)
 }
 
-function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Origin | null): void {
+function awaitTurn(cell: Cell, promise: Promise<unknown>, envelope: Envelope, origin: Origin | null): void {
   const waiting = cell.ownWaiting
   const { dispatcher } = cell
-  // The dispatcher has no head if the handler has stashed the message.
-  const message = { head: dispatcher.head as Head | null, payload: dispatcher.payload, origin, turn: dispatcher.turn }
-  const turn = new InterleavedTurn(cell, head, origin, dispatcher.lastLookMs)
+  // The dispatcher has no envelope if the handler has stashed the message.
+  const message = {
+    envelope: dispatcher.envelope as Envelope | null,
+    payload: dispatcher.payload,
+    origin,
+    turn: dispatcher.turn,
+  }
+  const turn = new InterleavedTurn(cell, envelope, origin, dispatcher.lastCheckMs)
   waiting.interleavedTurns ??= new RenewedSet()
   waiting.interleavedTurns.add(turn)
   cell.host.pendingHandlers.add(turn)
@@ -146,7 +151,7 @@ function awaitTurn(cell: Cell, promise: Promise<unknown>, head: Head, origin: Or
       if (ends(cell, turn)) turnResolved(cell, message, value)
     },
     (reason) => {
-      if (ends(cell, turn)) turnRejected(cell, head, origin, toError(reason))
+      if (ends(cell, turn)) turnRejected(cell, envelope, origin, toError(reason))
     },
   )
 }
@@ -165,16 +170,16 @@ function ends(cell: Cell, turn: InterleavedTurn): boolean {
 /** A pending handler that the mailbox does not wait for. */
 export class InterleavedTurn implements PendingHandler {
   readonly #cell: Cell
-  readonly #head: Head
+  readonly #envelope: Envelope
   readonly origin: Origin | null
   readonly sinceMs: number
   /** The dispatcher's number for the turn. */
   readonly number: number
   watched = false
 
-  constructor(cell: Cell, head: Head, origin: Origin | null, sinceMs: number) {
+  constructor(cell: Cell, envelope: Envelope, origin: Origin | null, sinceMs: number) {
     this.#cell = cell
-    this.#head = head
+    this.#envelope = envelope
     this.origin = origin
     this.sinceMs = sinceMs
     this.number = cell.dispatcher.turn
@@ -185,7 +190,7 @@ export class InterleavedTurn implements PendingHandler {
   }
 
   get pending(): string | null {
-    return this.#cell.waiting?.interleavedTurns?.has(this) === true ? nameOf(this.#head) : null
+    return this.#cell.waiting?.interleavedTurns?.has(this) === true ? nameOf(this.#envelope) : null
   }
 
   get queued(): number {

@@ -5,7 +5,7 @@ import { threadLoadOf } from '../actor/threading.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import { isTold } from '../ask/caller.ts'
 import { endAsksOf } from '../ask/nested-ask.ts'
-import { type Head, nameOf, OwnMessage } from '../ask/origin.ts'
+import { type Envelope, nameOf, OwnMessage } from '../ask/origin.ts'
 import { untraced } from '../diagnostics/tracing.ts'
 import { Cohort, type CohortHome } from '../supervision/cohort.ts'
 import {
@@ -349,10 +349,10 @@ function shareOfSystemMs(cell: Cell): number {
 }
 
 /** Screens a queued message of a stopping actor. @returns false if it was discarded */
-export function takesWhileStopping(cell: Cell, head: Head, payload: unknown): boolean {
+export function takesWhileStopping(cell: Cell, envelope: Envelope, payload: unknown): boolean {
   turnEnded(cell)
-  if (isNeeded(cell, head)) return true
-  discardOne(cell, untraced(head), payload)
+  if (isNeeded(cell, envelope)) return true
+  discardOne(cell, untraced(envelope), payload)
   return false
 }
 
@@ -439,18 +439,18 @@ function discard(cell: Cell): void {
   if (waiting === null) return
   cell.waiting = null
   for (let queue = takeOldest(waiting); queue !== null; queue = takeOldest(waiting))
-    discardOne(cell, untraced(queue.head as Head), queue.payload)
+    discardOne(cell, untraced(queue.head as Envelope), queue.payload)
 }
 
-function discardOne(cell: Cell, head: Head, payload: unknown): void {
+function discardOne(cell: Cell, envelope: Envelope, payload: unknown): void {
   const { onUndelivered } = cell.options
   try {
-    if (onUndelivered !== undefined && isTold(head))
-      return void onUndelivered({ reason: 'stopped', target: cell.path, message: nameOf(head), payload })
+    if (onUndelivered !== undefined && isTold(envelope))
+      return void onUndelivered({ reason: 'stopped', target: cell.path, message: nameOf(envelope), payload })
   } catch (thrown) {
     cell.host.logger(cell.path).error('onUndelivered threw', toError(thrown))
   }
-  cell.undelivered('stopped', head, payload)
+  cell.undelivered('stopped', envelope, payload)
 }
 
 function childGone(parent: Cell, child: Cell): void {

@@ -6,7 +6,7 @@ import { type AskOptions, EARLIER_QUEUE, REQUEST_ID, wrongWaitOptions } from '..
 import { callerIn } from '../ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, QUEUED, refusedOffer } from '../ask/offer.ts'
-import { type Head, headOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type Envelope, envelopeOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
 import type { EarlierQueue } from '../overload/admission.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
@@ -67,8 +67,8 @@ export class LocalRef<P> extends ActorRef<P> {
     if (running instanceof Asker) return this.askBy(running, name, payload, options)
     const pending = new PendingAsk(this, name, options?.timeoutMs ?? askTimeoutMs)
     const answer = pending.answer()
-    // The clock need not be looked at for each ask: the dispatcher does so before any slice is over.
-    if (timers.addLazy(pending, pending.timeoutMs)) dispatcher.lookSoon()
+    // The clock need not be read for each ask: the dispatcher does so before any slice is over.
+    if (timers.addLazy(pending, pending.timeoutMs)) dispatcher.checkClockSoon()
     if (options !== undefined) applyMarks(pending, options)
     if (options?.signal !== undefined) pending.listen(options.signal)
     if (!pending.settled) this.#cell.enqueue(pending, payload)
@@ -109,7 +109,7 @@ export class LocalRef<P> extends ActorRef<P> {
       pending.at = target
     }
     if (pending.settled) return answer
-    if (pending.startLocally(timers, dispatcher.head)) dispatcher.lookSoon()
+    if (pending.startLocally(timers, dispatcher.envelope)) dispatcher.checkClockSoon()
     if (options !== undefined) applyMarks(pending, options)
     if (options?.signal !== undefined) pending.listen(options.signal)
     if (pending.settled) return answer
@@ -127,7 +127,7 @@ export class LocalRef<P> extends ActorRef<P> {
       asked.begun = false
     }
     // Callers of `deliver` cannot handle a rejected message.
-    if (!target.enqueue(headOf(name, origin), payload))
+    if (!target.enqueue(envelopeOf(name, origin), payload))
       target.host.dropped('mailbox-full', this.path, name, payload, origin)
     if (asked !== null && asked.at?.newestAsk != null) target.host.waits?.asked(asked)
   }
@@ -187,8 +187,8 @@ export class GoneTarget implements LocalTarget {
     return new LocalRef<never>(this)
   }
 
-  enqueue(head: Head, payload: unknown): boolean {
-    this.host.undelivered('stale-ref', this.path, nameOf(head), payload, originOf(head))
+  enqueue(envelope: Envelope, payload: unknown): boolean {
+    this.host.undelivered('stale-ref', this.path, nameOf(envelope), payload, originOf(envelope))
     return true
   }
 

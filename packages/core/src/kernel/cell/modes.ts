@@ -11,6 +11,6 @@ export const MODES = {
   FRESH: 2,
   /** With QUEUED: the actor stops after the current turn, and has nothing to clean up. */
   LAST: 4,
-  /** With QUEUED: the state or a queue has changed during a visit, so the visit must end. */
+  /** With QUEUED: the state or a queue has changed during a mailbox run, so the run must end. */
   DISTURBED: 8,
 } as const

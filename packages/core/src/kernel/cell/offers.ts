@@ -1,26 +1,26 @@
 // Offers that wait for room in an actor's mailbox, and the actor's own messages that must follow them.
 
 import { OfferLine, PendingOffer } from '../ask/offer.ts'
-import type { Head, Origin } from '../ask/origin.ts'
+import type { Envelope, Origin } from '../ask/origin.ts'
 import { STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import { isFull, type Waiting } from './waiting.ts'
 
-export function offer(cell: Cell, head: Head, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
+export function offer(cell: Cell, envelope: Envelope, payload: unknown): 'full' | 'stopping' | 'stopped' | null {
   if (cell.state >= STOPPING) return cell.state === STOPPING ? 'stopping' : 'stopped'
   const { waiting } = cell
   if (waiting !== null && (waiting.offers?.empty === false || isFull(waiting))) return 'full'
-  return cell.enqueue(head, payload) ? null : 'full'
+  return cell.enqueue(envelope, payload) ? null : 'full'
 }
 
-export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, head: Head): void {
+export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, envelope: Envelope): void {
   const waiting = cell.ownWaiting
   waiting.offers ??= new OfferLine(cell.host.timers)
   const expect = (): void => waiting.slots?.expect(offer.scope?.heldLimits ?? [])
   expect()
   let isQueued = false
   const enqueue = (): void => {
-    isQueued = !isFull(waiting) && cell.enqueue(head, payload)
+    isQueued = !isFull(waiting) && cell.enqueue(envelope, payload)
   }
   // The handler of another request may make the room.
   const enqueueInTrace = cell.host.tracing?.bound(enqueue) ?? enqueue
@@ -30,7 +30,7 @@ export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, h
     if (isQueued) expect()
     return isQueued
   })
-  // Queued messages may never reach the outlet, so each visit has to look for room.
+  // Queued messages may never reach the outlet, so each mailbox run has to look for room.
   if (waiting.outlet !== null) cell.useQueues()
 }
 

@@ -1,14 +1,13 @@
 // The slow path of `Cell.enqueue`, for a message that may have to wait in the actor's own queues.
 
 import { isTold } from '../ask/caller.ts'
-import { type Head, nameOf, originOf } from '../ask/origin.ts'
-import { TracedHead, type Tracing, untraced } from '../diagnostics/tracing.ts'
+import { type Envelope, nameOf, originOf } from '../ask/origin.ts'
+import { noteSetupTrouble } from '../diagnostics/lateness.ts'
+import { TracedEnvelope, untraced } from '../diagnostics/tracing.ts'
 import { TURN_MESSAGES } from '../dispatch/dispatcher.ts'
 import { UnboundedMailbox } from '../mailbox/fifo.ts'
 import type { Mailbox } from '../mailbox/mailbox.ts'
-import { isMarker } from '../overload/lane.ts'
-import { noteSetupTrouble } from '../overload/lateness.ts'
-import { limitWait } from '../overload/refusals.ts'
+import { onQueued } from '../overload/gate.ts'
 import { STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import { isNeeded } from './finishing.ts'
@@ -19,100 +18,98 @@ import type { Waiting } from './waiting.ts'
 
 const { DIRECT, FRESH, QUEUED } = MODES
 
-/** The messages of a burst need none of the checks below (`npm run bench -- tell`). */
-export function enqueueQueued(cell: Cell, head: Head, payload: unknown): boolean {
-  if (typeof head !== 'string') noteSetupTrouble(cell, head)
+/** @returns false if the mailbox has rejected a tell */
+export function enqueueSlowly(cell: Cell, envelope: Envelope, payload: unknown): boolean {
+  if (typeof envelope !== 'string') noteSetupTrouble(cell, envelope)
+  const mailbox = mailboxOfBurst(cell, envelope)
+  if (mailbox !== null) return pushInto(cell, mailbox, cell.waiting!, envelope, payload)
+
+  if (cell.dispatcher.hasLanes) onQueued(cell, envelope)
+  const isTell = isTold(untraced(envelope))
+  if (cell.host.hooks !== null || cell.host.tracing !== null) {
+    const observed = observe(cell, envelope, payload)
+    if (observed === null) return true
+    envelope = observed.envelope
+    payload = observed.payload
+  }
+  if (tryPost(cell, envelope, payload)) return true
+  if (cell.state >= STOPPING && !isNeeded(cell, envelope)) {
+    cell.undelivered(cell.state === STOPPING ? 'stopping' : 'stopped', envelope, payload)
+    return true
+  }
+  return addToOwnQueues(cell, envelope, payload, isTell)
+}
+
+/** The mailbox of a busy actor, if the message needs none of the other steps (`npm run bench -- tell`). */
+function mailboxOfBurst(cell: Cell, envelope: Envelope): Mailbox | null {
   const { waiting } = cell
-  const isPlain =
-    (cell.mode & QUEUED) !== 0 && cell.host.tracing === null && (typeof head === 'string' || !cell.dispatcher.hasLanes)
-  if (!isPlain || waiting === null || waiting.plainMailbox === null || cell.state >= STOPPING)
-    return enqueueScreened(cell, head, payload)
-  return pushInto(cell, waiting.plainMailbox, waiting, head, payload)
+  if (waiting === null || (cell.mode & QUEUED) === 0 || cell.state >= STOPPING || cell.host.tracing !== null)
+    return null
+  return typeof envelope === 'string' || !cell.dispatcher.hasLanes ? waiting.plainMailbox : null
 }
 
-/** The actor has not started, is busy, is stopping or is observed by hooks, or the node is busy. */
-function enqueueScreened(cell: Cell, head: Head, payload: unknown): boolean {
-  if (cell.dispatcher.hasLanes) enterBusyNode(cell, head)
-  const { tracing } = cell.host
-  if (tracing !== null) return enqueueTraced(cell, tracing, head, payload)
-  if (tryPost(cell, head, payload)) return true
-  const { waiting } = cell
-  if (waiting === null || waiting.plainMailbox === null || cell.state >= STOPPING)
-    return enqueueChecked(cell, head, payload)
-  cell.mode |= QUEUED
-  return pushInto(cell, waiting.plainMailbox, waiting, head, payload)
-}
-
-function enterBusyNode(cell: Cell, head: Head): void {
-  if (cell.waiting !== null) cell.waiting.endsWithMarker = isMarker(head)
-  if (typeof head !== 'string') limitWait(cell, head)
-}
-
-/** Queues a message with its trace context. */
-function enqueueTraced(cell: Cell, tracing: Tracing, head: Head, payload: unknown): boolean {
-  const { hooks } = cell.host
-  const sent = untraced(head)
-  const isTell = isTold(sent)
+/** Shows a message to the hooks, which may change it, and adds its trace context. @returns null if a hook has refused it */
+function observe(
+  cell: Cell,
+  envelope: Envelope,
+  payload: unknown,
+): { readonly envelope: Envelope; readonly payload: unknown } | null {
+  const { hooks, tracing } = cell.host
   // Hooks see the message as it was sent.
-  const passing = hooks === null ? { head: sent, payload } : hooks.passing(cell.path, sent, payload)
-  if (passing === null) return true
-  const traced = head instanceof TracedHead ? head.around(passing.head) : tracing.queued(passing.head, cell)
-  return tryPost(cell, traced, passing.payload) || enqueuePassed(cell, traced, passing.payload, isTell)
+  const sent = untraced(envelope)
+  const isHooked = hooks !== null && cell.actor.isUnchecked !== true
+  const passing = isHooked ? hooks.passing(cell.path, sent, payload) : { envelope: sent, payload }
+  if (passing === null || tracing === null) return passing
+  const traced =
+    envelope instanceof TracedEnvelope ? envelope.around(passing.envelope) : tracing.queued(passing.envelope, cell)
+  return { envelope: traced, payload: passing.payload }
 }
 
 /** @returns false if the message must not enter the ring */
-function tryPost(cell: Cell, head: Head, payload: unknown): boolean {
+function tryPost(cell: Cell, envelope: Envelope, payload: unknown): boolean {
   const { dispatcher } = cell
   if ((cell.mode & ~FRESH) !== DIRECT || cell.inRing >= TURN_MESSAGES) return false
-  // In a lane, only a visit can use the rest of the actor's time. An entity sends itself its next message.
+  // In a lane, only a mailbox run can use the rest of the actor's time. An entity sends itself its next message.
   const hasBacklog = cell.inRing > 1 || dispatcher.running === cell
   if (hasBacklog && dispatcher.hasLanes && dispatcher.lanes.of(cell.kind) !== undefined) return false
   cell.inRing++
-  dispatcher.post(cell, head, payload)
+  dispatcher.post(cell, envelope, payload)
   return true
 }
 
-/** Queues a message that a hook may change, that the actor's stop may reject, or that may be interleaved. */
-function enqueueChecked(cell: Cell, head: Head, payload: unknown): boolean {
+/** Adds a message to the mailbox, or to the queue of interleaved messages. */
+function addToOwnQueues(cell: Cell, envelope: Envelope, payload: unknown, isTell: boolean): boolean {
   const { hooks } = cell.host
-  const isTell = isTold(head)
-  if (hooks === null || cell.actor.isUnchecked === true) return enqueuePassed(cell, head, payload, isTell)
-  const passing = hooks.passing(cell.path, head, payload)
-  return passing === null || enqueuePassed(cell, passing.head, passing.payload, isTell)
-}
-
-function enqueuePassed(cell: Cell, head: Head, payload: unknown, isTell: boolean): boolean {
-  const { hooks } = cell.host
-  if (cell.state >= STOPPING && !isNeeded(cell, head)) {
-    cell.undelivered(cell.state === STOPPING ? 'stopping' : 'stopped', head, payload)
-    return true
-  }
   cell.mode |= QUEUED
   const waiting = cell.ownWaiting
   waiting.mailbox ??= new UnboundedMailbox()
   const { mailbox } = waiting
   const { interleavedNames } = cell
-  if (isTell && waiting.rejectsTell?.(nameOf(head)) === true) return notQueued(cell, 'rejected', true, head, payload)
-  waiting.slots?.arrived(originOf(head))
+  if (isTell && waiting.rejectsTell?.(nameOf(envelope)) === true)
+    return notQueued(cell, 'rejected', true, envelope, payload)
+  waiting.slots?.arrived(originOf(envelope))
   if (hooks === null && interleavedNames === null && waiting.slots === null && waiting.rejectsTell === null)
     waiting.plainMailbox = mailbox
-  if (interleavedNames?.has(nameOf(head)) === true && interleaving.enqueue(cell, waiting, mailbox, head, payload))
+  if (
+    interleavedNames?.has(nameOf(envelope)) === true &&
+    interleaving.enqueue(cell, waiting, mailbox, envelope, payload)
+  )
     return true
-  return pushInto(cell, mailbox, waiting, head, payload, isTell)
+  return pushInto(cell, mailbox, waiting, envelope, payload, isTell)
 }
 
 function pushInto(
   cell: Cell,
   mailbox: Mailbox,
   waiting: Waiting,
-  head: Head,
+  envelope: Envelope,
   payload: unknown,
   isTell: boolean | null = null,
 ): boolean {
-  const pushed = mailbox.push(head, payload)
-  if (pushed !== 'queued') return notQueued(cell, pushed, isTell ?? isTold(head), head, payload)
+  const pushed = mailbox.push(envelope, payload)
+  if (pushed !== 'queued') return notQueued(cell, pushed, isTell ?? isTold(envelope), envelope, payload)
   if (mailbox.size + cell.inRing >= waiting.highWater) reportHighWater(cell, waiting)
-  if (cell.inRing === 0 && waiting.visitPosted === false) cell.schedule()
+  if (cell.inRing === 0 && waiting.isRunPosted === false) cell.schedule()
   return true
 }
 
@@ -120,15 +117,15 @@ function notQueued(
   cell: Cell,
   pushed: 'rejected' | 'dropped' | 'failed',
   isTell: boolean,
-  head: Head,
+  envelope: Envelope,
   payload: unknown,
 ): boolean {
   // `tell` returns false. An ask is answered instead.
   if (pushed === 'rejected' && isTell) {
-    originOf(head)?.undelivered('mailbox-full')
+    originOf(envelope)?.undelivered('mailbox-full')
     return false
   }
-  cell.undelivered('mailbox-full', head, payload)
+  cell.undelivered('mailbox-full', envelope, payload)
   if (pushed === 'failed') lifecycle.overflowed(cell)
   return true
 }

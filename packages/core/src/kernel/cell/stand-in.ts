@@ -2,7 +2,7 @@ import type { TerminationReason } from '../../host/errors.ts'
 import type { ActorRef, AnyRef } from '../actor/ref.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { OfferFailureReason, PendingOffer } from '../ask/offer.ts'
-import { type Head, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type Envelope, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { Cell } from './cell.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
 import { LocalRef } from './local-ref.ts'
@@ -52,18 +52,18 @@ export class StandIn implements LocalTarget {
     return this.cell?.taken ?? 0
   }
 
-  enqueue(head: Head, payload: unknown): boolean {
+  enqueue(envelope: Envelope, payload: unknown): boolean {
     const { cell } = this
-    if (cell !== null) return cell.enqueue(head, payload)
+    if (cell !== null) return cell.enqueue(envelope, payload)
     const drop = (reason: 'stopped' | 'mailbox-full'): void =>
-      this.host.undelivered(reason, this.path, nameOf(head), payload, originOf(head))
+      this.host.undelivered(reason, this.path, nameOf(envelope), payload, originOf(envelope))
     if (this.#actor === null || this.#isFromCleanUp) drop('stopped')
     else {
       this.#waiting++
       this.#actor.wake((actor) => {
         this.#waiting--
         const started = this.stopped ? null : cellOf(actor)
-        if (started?.enqueue(head, payload) !== true) drop(started === null ? 'stopped' : 'mailbox-full')
+        if (started?.enqueue(envelope, payload) !== true) drop(started === null ? 'stopped' : 'mailbox-full')
       })
     }
     return true
@@ -77,17 +77,17 @@ export class StandIn implements LocalTarget {
     return false
   }
 
-  offer(head: Head, payload: unknown): OfferFailureReason | 'full' | null {
+  offer(envelope: Envelope, payload: unknown): OfferFailureReason | 'full' | null {
     const { cell } = this
-    if (cell !== null) return cell.offer(head, payload)
+    if (cell !== null) return cell.offer(envelope, payload)
     if (this.stopped) return 'stopped'
-    this.enqueue(head, payload)
+    this.enqueue(envelope, payload)
     return null
   }
 
   /** Follows an `offer` that has found a full mailbox. */
-  waitForRoom(offer: PendingOffer, payload: unknown, head?: Head): void {
-    this.cell!.waitForRoom(offer, payload, head)
+  waitForRoom(offer: PendingOffer, payload: unknown, envelope?: Envelope): void {
+    this.cell!.waitForRoom(offer, payload, envelope)
   }
 
   addWatcher(watcher: Watcher): void {

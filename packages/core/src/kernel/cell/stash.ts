@@ -3,11 +3,11 @@ import type { Clock } from '../../host/runtime.ts'
 import { DEFAULT_ACTOR_OPTIONS } from '../actor/actor.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
-import { type Head, nameOf, type Origin } from '../ask/origin.ts'
+import { type Envelope, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
 import { Fifo } from '../mailbox/fifo.ts'
-import { markHandledBy } from '../overload/refusals.ts'
 import type { Message } from './answering.ts'
+import { markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
 
 /** @throws {StashFullError} */
@@ -19,10 +19,10 @@ export function checkRoomInStash(cell: Cell): void {
 
 /** Stashes a message together with its origin. @throws {NoMessageError} if it is stashed already */
 export function stash(cell: Cell, message: Message, scope: { readonly live: boolean }): void {
-  if (message.head === null) throw new NoMessageError(cell.path, 'stash')
+  if (message.envelope === null) throw new NoMessageError(cell.path, 'stash')
   markHandledBy(cell, message.origin)
-  const stashed = stashedHead(message.head, message.origin, scope)
-  message.head = null
+  const stashed = stashedEnvelope(message.envelope, message.origin, scope)
+  message.envelope = null
   message.origin = null
   const { ownWaiting } = cell
   ownWaiting.stash ??= new Stash()
@@ -32,7 +32,7 @@ export function stash(cell: Cell, message: Message, scope: { readonly live: bool
 /** The current message was stashed, and must not be stashed twice. */
 export function forgetCurrent(cell: Cell): void {
   const place = cell.pendingOwn ?? cell.dispatcher
-  place.head = null
+  place.envelope = null
   place.payload = undefined
 }
 
@@ -43,11 +43,11 @@ export function unstash(cell: Cell): void {
 }
 
 /** Returns messages that the actor has received, but not handled, to the front of the mailbox. */
-export function requeue(cell: Cell, messages: readonly (readonly [head: Head, payload: unknown])[]): void {
+export function requeue(cell: Cell, messages: readonly (readonly [envelope: Envelope, payload: unknown])[]): void {
   if (messages.length === 0) return
   const { ownWaiting } = cell
   ownWaiting.stash ??= new Stash()
-  for (const [head, payload] of messages) ownWaiting.stash.messages.push(head, payload)
+  for (const [envelope, payload] of messages) ownWaiting.stash.messages.push(envelope, payload)
   unstash(cell)
 }
 
@@ -98,11 +98,11 @@ export class Stash {
     let nextMs = Number.POSITIVE_INFINITY
     for (let left = messages.size; left > 0; left--) {
       messages.take()
-      const head = messages.head as Head
-      const leftMs = typeof head === 'string' ? null : head.remainingMs()
-      if (leftMs === 0) (head as Origin).abandoned('timeout')
+      const envelope = messages.head as Envelope
+      const leftMs = typeof envelope === 'string' ? null : envelope.remainingMs()
+      if (leftMs === 0) (envelope as Origin).abandoned('timeout')
       else {
-        messages.push(head, messages.payload)
+        messages.push(envelope, messages.payload)
         if (leftMs !== null && leftMs < nextMs) nextMs = leftMs
       }
     }
@@ -112,13 +112,13 @@ export class Stash {
 }
 
 /**
- * The head of a stashed message. An ask keeps its origin; a tick, notification or piped result is bound to its incarnation.
+ * The envelope of a stashed message. An ask keeps its origin; a tick, notification or piped result is bound to its incarnation.
  *
  * @param scope the incarnation that stashes it
  */
-function stashedHead(head: Head, origin: Origin | null, scope: { readonly live: boolean }): Head {
+function stashedEnvelope(envelope: Envelope, origin: Origin | null, scope: { readonly live: boolean }): Envelope {
   // Its answer has been given or taken over: from here on it is a plain tell.
-  if (origin === null) return tellBy(callerOf(head), nameOf(head)) ?? nameOf(head)
+  if (origin === null) return tellBy(callerOf(envelope), nameOf(envelope)) ?? nameOf(envelope)
   if (origin instanceof StashedOwn) return origin
   return origin.own ? new StashedOwn(origin, scope) : origin
 }

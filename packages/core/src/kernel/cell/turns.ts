@@ -4,10 +4,10 @@ import type { Forwarded } from '../actor/protocol.ts'
 import { causeOfInterruption, failFor, interruptionOf } from '../ask/ask-failure.ts'
 import { answerWith } from '../ask/late-answers.ts'
 import { NO_TURN } from '../ask/nested-ask.ts'
-import { type Head, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
+import { type Envelope, nameOf, type Origin, originOf, PipeResult } from '../ask/origin.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
-import { resumeTrace, type TracedHead } from '../diagnostics/tracing.ts'
-import { countExpiredInHandler } from '../overload/refusals.ts'
+import { resumeTrace, type TracedEnvelope } from '../diagnostics/tracing.ts'
+import { onExpired } from '../overload/gate.ts'
 import { BY_WORK } from '../supervision/judge.ts'
 import { RUNNING } from '../supervision/states.ts'
 import { type Message, sweepLateAnswers } from './answering.ts'
@@ -19,19 +19,19 @@ import { promiseOf } from './promise-of.ts'
 import { followFromNowOn } from './work.ts'
 
 /** Calls the handler of a message in its trace context. */
-export function handleTraced(cell: Cell, traced: TracedHead, payload: unknown): void {
-  const { head } = traced
-  const origin = originOf(head)
+export function handleTraced(cell: Cell, traced: TracedEnvelope, payload: unknown): void {
+  const { envelope } = traced
+  const origin = originOf(envelope)
   if (origin !== null && !origin.begin()) return
   const { dispatcher } = cell
-  dispatcher.head = head
+  dispatcher.envelope = envelope
   dispatcher.payload = payload
   cell.origin = origin
   let result: unknown
   try {
-    result = traced.call(() => callHandler(cell, nameOf(head), payload))
+    result = traced.call(() => callHandler(cell, nameOf(envelope), payload))
   } catch (thrown) {
-    turnFailed(cell, head, cell.takeOrigin(), toError(thrown))
+    turnFailed(cell, envelope, cell.takeOrigin(), toError(thrown))
     return
   }
   const promise = promiseOf(result)
@@ -46,30 +46,30 @@ export function handleTraced(cell: Cell, traced: TracedHead, payload: unknown): 
  */
 export function turnFailed(
   cell: Cell,
-  head: Head | null,
+  envelope: Envelope | null,
   origin: Origin | null,
   error: Error,
-  handled: unknown = head,
+  handled: unknown = envelope,
 ): void {
   const { tracing } = cell.host
   const trace = tracing?.takeContextOf(error)
   const interruption = interruptionOf(error, origin, cell.incarnation?.ownSignal ?? null)
   if (origin !== null) {
-    if (interruption === 'timeout' || origin.remainingMs() === 0) countExpiredInHandler(cell, origin)
+    if (interruption === 'timeout' || origin.remainingMs() === 0) onExpired(cell, origin)
     if (interruption === null) failFor(origin, error)
     else origin.abandoned(interruption, causeOfInterruption(error))
   }
-  if (head !== null) cell.host.hooks?.handled(head, error)
+  if (envelope !== null) cell.host.hooks?.handled(envelope, error)
   if (interruption !== null) return
   const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
   const circumstances = isRequest ? { ...BY_WORK, byRequest: true } : BY_WORK
-  const failed = head ?? (handled as Head | null | undefined)
+  const failed = envelope ?? (handled as Envelope | null | undefined)
   const named = failed == null ? circumstances : { ...circumstances, message: nameOf(failed) }
   // Loggers and error trackers read the request from the context.
   resumeTrace(tracing, trace, () => lifecycle.failed(cell, error, named))
   if (!cell.survivesErrors) return
-  if (head instanceof PipeResult) cell.incarnation?.failReplyTo(head.request, error)
-  else if (origin === null) cell.incarnation?.failReplyTo(head, error)
+  if (envelope instanceof PipeResult) cell.incarnation?.failReplyTo(envelope.request, error)
+  else if (origin === null) cell.incarnation?.failReplyTo(envelope, error)
 }
 
 /** Answers a message whose handler has awaited something, and then returned `value`. */
@@ -77,18 +77,18 @@ export function turnResolved(cell: Cell, message: Message, value: unknown): void
   try {
     cell.incarnation?.lateAnswers?.returned(message, value)
   } catch (thrown) {
-    return void turnRejected(cell, message.head, message.origin, toError(thrown))
+    return void turnRejected(cell, message.envelope, message.origin, toError(thrown))
   }
-  const { head, origin } = message
-  if (origin?.remainingMs() === 0) countExpiredInHandler(cell, origin)
+  const { envelope, origin } = message
+  if (origin?.remainingMs() === 0) onExpired(cell, origin)
   if (origin !== null) answerWith(origin, value, cell)
-  if (head !== null) cell.host.hooks?.handled(head, null)
+  if (envelope !== null) cell.host.hooks?.handled(envelope, null)
   sweepLateAnswers(cell)
 }
 
 /** Handles the error of a handler that has awaited something. */
-export function turnRejected(cell: Cell, head: Head | null, origin: Origin | null, error: Error): void {
-  turnFailed(cell, head, origin, error)
+export function turnRejected(cell: Cell, envelope: Envelope | null, origin: Origin | null, error: Error): void {
+  turnFailed(cell, envelope, origin, error)
   sweepLateAnswers(cell)
 }
 
@@ -99,16 +99,16 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   cell.useQueues()
   waiting.turn ??= new PendingTurn(cell)
   const { turn } = waiting
-  turn.head = (dispatcher.head as Head | undefined) ?? null
+  turn.envelope = (dispatcher.envelope as Envelope | undefined) ?? null
   turn.payload = dispatcher.payload
-  turn.sinceMs = dispatcher.lastLookMs
+  turn.sinceMs = dispatcher.lastCheckMs
   turn.overMs = null
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
   turn.isFollowed = dispatcher.followedTurn === turn.number
-  if (!turn.isFollowed && turn.head !== null) followFromNowOn(cell, turn.head)
+  if (!turn.isFollowed && turn.envelope !== null) followFromNowOn(cell, turn.envelope)
   dispatcher.promise = promise
-  dispatcher.lanes.awaited(cell, nameOf(turn.head ?? ''))
+  dispatcher.lanes.awaited(cell, nameOf(turn.envelope ?? ''))
   promise.then(turn.onValue, turn.onReason)
 }
 
@@ -118,7 +118,7 @@ export class PendingTurn implements PendingHandler {
   readonly onValue: (value: unknown) => void
   readonly onReason: (reason: unknown) => void
   /** The message; null once it was stashed. */
-  head: Head | null = null
+  envelope: Envelope | null = null
   payload: unknown = undefined
   sinceMs = 0
   watched = false
@@ -142,7 +142,7 @@ export class PendingTurn implements PendingHandler {
   }
 
   get pending(): string | null {
-    return this.#isCurrent && this.head !== null ? nameOf(this.head) : null
+    return this.#isCurrent && this.envelope !== null ? nameOf(this.envelope) : null
   }
 
   get queued(): number {
@@ -150,17 +150,17 @@ export class PendingTurn implements PendingHandler {
   }
 
   endIfOverdue(nowMs: number): void {
-    const { head } = this
+    const { envelope } = this
     const limitMs = this.#cell.actor.options?.overdueHandlerMs ?? Number.POSITIVE_INFINITY
-    if (limitMs === Number.POSITIVE_INFINITY || head === null || typeof head === 'string') return
-    const ask = head.inner ?? head
+    if (limitMs === Number.POSITIVE_INFINITY || envelope === null || typeof envelope === 'string') return
+    const ask = envelope.inner ?? envelope
     if (ask.remainingMs() !== 0 || (ask instanceof PendingAsk && ask.isForTell)) return
     this.overMs ??= nowMs
     const overdueMs = nowMs - this.overMs
     if (overdueMs < limitMs || this.queued === 0) return
     // Fail only once: the supervisor may resume the actor.
     this.overMs = Number.POSITIVE_INFINITY
-    this.#cell.fail(new HandlerOverdueError(this.path, head.message, overdueMs))
+    this.#cell.fail(new HandlerOverdueError(this.path, envelope.message, overdueMs))
   }
 
   /** Whether this handler is pending, and belongs to the current incarnation. */
@@ -171,18 +171,18 @@ export class PendingTurn implements PendingHandler {
 
   #resolved(returned: unknown): void {
     const cell = this.#cell
-    const { head, payload } = this
+    const { envelope, payload } = this
     const value = returned === undefined ? this.refusal : returned
     if (cell.dispatcher.lanes.timesContinuations === true)
-      cell.dispatcher.lanes.continued(cell.kind, nameOf(head ?? ''), this.sinceMs)
-    if (this.#end()) turnResolved(cell, { head, payload, origin: cell.takeOrigin(), turn: this.number }, value)
+      cell.dispatcher.lanes.continued(cell.kind, nameOf(envelope ?? ''), this.sinceMs)
+    if (this.#end()) turnResolved(cell, { envelope, payload, origin: cell.takeOrigin(), turn: this.number }, value)
     cell.schedule()
   }
 
   #rejected(error: Error): void {
     const cell = this.#cell
-    const { head } = this
-    if (this.#end()) turnRejected(cell, head, cell.takeOrigin(), error)
+    const { envelope } = this
+    if (this.#end()) turnRejected(cell, envelope, cell.takeOrigin(), error)
     cell.schedule()
   }
 
@@ -194,7 +194,7 @@ export class PendingTurn implements PendingHandler {
       return false
     }
     cell.ownWaiting.busy = false
-    this.head = null
+    this.envelope = null
     this.payload = undefined
     this.refusal = undefined
     if (cell.state !== RUNNING) lifecycle.turnEnded(cell)

@@ -37,8 +37,8 @@ export class Waiting {
   interleavedTurns: RenewedSet<InterleavedTurn> | null = null
   /** The queues may hold messages that belong into `interleaved`. */
   unsorted = false
-  /** A visit of the queues is in the ring. */
-  visitPosted = false
+  /** A mailbox run is in the ring. */
+  isRunPosted = false
   /** The same for `interleaved` alone. */
   interleavedPosted = false
   turn: PendingTurn | null = null
@@ -62,7 +62,7 @@ export class Waiting {
   outlet: Outlet | null = null
   /** Null unless a router's own queue is full: see `rejectTells`. */
   rejectsTell: ((name: string) => boolean) | null = null
-  /** Counts the visits that have found a message, and the progress of the outlet. */
+  /** Counts the mailbox runs that have found a message, and the progress of the outlet. */
   taken = 0
   /** Null without `maxInFlight`. */
   slots: Slots | null = null

@@ -4,8 +4,8 @@
  * handlers that are known to await, and for messages with a caller.
  */
 import { ContextValue } from '../../host/isolation.ts'
-import { type Head, nameOf } from '../ask/origin.ts'
-import { isBuiltIn } from '../overload/refusals.ts'
+import { type Envelope, nameOf } from '../ask/origin.ts'
+import { isBuiltIn } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import { promiseOf } from './promise-of.ts'
 
@@ -15,7 +15,7 @@ export interface Work {
   /** The mailbox waits for a `blocking` handler. A callback may still have the context of work that has `ended`. */
   kind: 'blocking' | 'interleaved' | 'task' | 'ended'
   /** The message that has begun it, if any. */
-  head: Head | null
+  envelope: Envelope | null
   /** See `attach`. */
   attachment?: unknown
 }
@@ -30,7 +30,7 @@ export function workOf(cell: Cell): Work | null {
   const work = running.value
   if (work?.cell === cell) return work.kind === 'ended' ? null : work
   const turn = cell.pendingOwn
-  return turn === null || turn.isFollowed ? null : { cell, kind: 'blocking', head: turn.head }
+  return turn === null || turn.isFollowed ? null : { cell, kind: 'blocking', envelope: turn.envelope }
 }
 
 /** Gives the running handler, which must be followed, a value that its awaits, callbacks and tasks find. A second context costs 2 µs. */
@@ -54,10 +54,10 @@ export function followsHandler(cell: Cell, name: string, handler: object): boole
 }
 
 /** Notes that a handler has returned a promise without being followed, so that its later calls are. */
-export function followFromNowOn(cell: Cell, head: Head): void {
+export function followFromNowOn(cell: Cell, envelope: Envelope): void {
   if (isBuiltIn(cell)) return
   const { ownWaiting: waiting, handlers } = cell
-  const name = typeof handlers[nameOf(head)] === 'function' ? nameOf(head) : 'unhandled'
+  const name = typeof handlers[nameOf(envelope)] === 'function' ? nameOf(envelope) : 'unhandled'
   waiting.awaitingHandlers ??= []
   if (!waiting.awaitingHandlers.includes(name)) waiting.awaitingHandlers.push(name)
   // Empties the cache of handlers.
@@ -69,14 +69,14 @@ export function followHandler(cell: Cell, call: () => unknown): unknown {
   const { dispatcher } = cell
   dispatcher.followedTurn = dispatcher.turn
   const kind = cell.waiting?.interleaving === true ? 'interleaved' : 'blocking'
-  return follow({ cell, kind, head: dispatcher.head as Head }, call)
+  return follow({ cell, kind, envelope: dispatcher.envelope as Envelope }, call)
 }
 
 /** @returns the result of `call`, or a native promise of it */
 export function follow(work: Work, call: () => unknown): unknown {
   const end = (): void => {
     work.kind = 'ended'
-    work.head = null
+    work.envelope = null
   }
   if (work.kind === 'task') work.attachment = attached()
   let promise = null as Promise<unknown> | null

@@ -46,8 +46,8 @@ export interface ActorInfo {
 
 export function infoOf(cell: Cell): ActorInfo {
   const { path, queued, restarts, waiting } = cell
-  const head = waiting?.busy === true ? (waiting.turn?.head ?? null) : null
-  const handling = head === null ? null : nameOf(head)
+  const envelope = waiting?.busy === true ? (waiting.turn?.envelope ?? null) : null
+  const handling = envelope === null ? null : nameOf(envelope)
   const children = cell.life?.children?.size ?? 0
   const { id: kind, role } = cell.actor
   const info = { path: path || '/', kind, status: statusOf(cell), handling, queued, restarts, children }

@@ -1,9 +1,9 @@
 import type { Runtime } from '../../host/runtime.ts'
 import type { CellEvent, PendingHandler } from '../cell/cell-host.ts'
 
-/** Looks per limit: a handler is reported at most a quarter of the limit late. */
-const LOOKS = 4
-/** Maximum time between looks, in ms: overdue handlers are to be found, however long others may take. */
+/** Checks per limit: a handler is reported at most a quarter of the limit late. */
+const CHECKS = 4
+/** Maximum time between checks, in ms: overdue handlers are to be found, however long others may take. */
 const MAX_PERIOD_MS = 5_000
 /** Handlers that have ended keep their answers in memory. They are dropped when the list has doubled, and has grown by this many. */
 const SWEEP_SLACK = 64
@@ -16,12 +16,12 @@ export class StuckHandlers {
   readonly #limitMs: number
   readonly #runtime: Pick<Runtime, 'clock' | 'scheduler'>
   readonly #report: (event: CellEvent) => void
-  /** Handlers that were pending at some time since the last look, then the next handlers of their actors. */
+  /** Handlers that were pending at some time since the last check, then the next handlers of their actors. */
   #watched: PendingHandler[] = []
   /** Since when those are pending that have been reported. */
   readonly #reported = new Map<PendingHandler, number>()
   #sweepAt = SWEEP_SLACK
-  #looking = false
+  #isChecking = false
   #closed = false
 
   constructor(limitMs: number, runtime: Pick<Runtime, 'clock' | 'scheduler'>, report: (event: CellEvent) => void) {
@@ -35,12 +35,12 @@ export class StuckHandlers {
     if (this.#watched.length >= this.#sweepAt) this.#sweep()
     handler.watched = true
     this.#watched.push(handler)
-    if (this.#looking) return
-    this.#looking = true
-    this.#lookLater()
+    if (this.#isChecking) return
+    this.#isChecking = true
+    this.#checkLater()
   }
 
-  /** Looks no more. */
+  /** Ends the checks. */
   close(): void {
     this.#closed = true
     this.#watched = []
@@ -56,12 +56,12 @@ export class StuckHandlers {
     this.#sweepAt = 2 * this.#watched.length + SWEEP_SLACK
   }
 
-  #lookLater(): void {
+  #checkLater(): void {
     // In the background: a promise that nothing will settle keeps no process alive, and neither do we.
-    this.#runtime.scheduler.after(Math.min(this.#limitMs / LOOKS, MAX_PERIOD_MS), () => this.#look(), true)
+    this.#runtime.scheduler.after(Math.min(this.#limitMs / CHECKS, MAX_PERIOD_MS), () => this.#check(), true)
   }
 
-  #look(): void {
+  #check(): void {
     const nowMs = this.#runtime.clock.now()
     this.#sweep()
     for (const handler of [...this.#watched]) {
@@ -74,7 +74,7 @@ export class StuckHandlers {
       const { path, queued } = handler
       this.#report({ type: 'stuck-handler', path, message, pendingMs, queued })
     }
-    this.#looking = this.#watched.length > 0
-    if (this.#looking) this.#lookLater()
+    this.#isChecking = this.#watched.length > 0
+    if (this.#isChecking) this.#checkLater()
   }
 }

@@ -1,7 +1,7 @@
 import { toError } from '../../host/errors.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import { isTold } from '../ask/caller.ts'
-import { type AbandonReason, type Head, headOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { type AbandonReason, type Envelope, envelopeOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
 import { promiseOf } from '../cell/promise-of.ts'
 
 /** A message as tracers see it. */
@@ -108,11 +108,11 @@ export class Tracing {
   }
 
   /** How a message is queued on this node. */
-  queued(head: Head, to: { readonly path: string }): Head {
-    const kind = isTold(head) ? 'tell' : originOf(head)!.own ? 'own' : 'ask'
-    const message = { name: nameOf(head), kind, to, isRemote: false } as const
+  queued(envelope: Envelope, to: { readonly path: string }): Envelope {
+    const kind = isTold(envelope) ? 'tell' : originOf(envelope)!.own ? 'own' : 'ask'
+    const message = { name: nameOf(envelope), kind, to, isRemote: false } as const
     const contexts = this.#contextsOf(message)
-    return contexts === null ? head : new TracedHead(head, message, contexts, this)
+    return contexts === null ? envelope : new TracedEnvelope(envelope, message, contexts, this)
   }
 
   /** The contexts that go with a message to another node, each as key, length in two bytes, and bytes. Null without any. */
@@ -130,7 +130,7 @@ export class Tracing {
   }
 
   /** How a message of another node is queued. Contexts without a tracer here, and cut ones, are left out. */
-  arrived(head: Head, to: { readonly path: string }, bytes: Uint8Array): Head {
+  arrived(envelope: Envelope, to: { readonly path: string }, bytes: Uint8Array): Envelope {
     const end = bytes.length
     const contexts: Context[] = []
     for (let at = 0, next = at; at + 3 <= end; at = next) {
@@ -139,9 +139,9 @@ export class Tracing {
       // A copy: the message may wait for long, and its frame is much larger.
       if (tracer !== undefined && next <= end) contexts.push({ tracer, bytes: bytes.slice(at + 3, next) })
     }
-    if (contexts.length === 0) return head
-    const kind = isTold(head) ? 'tell' : 'ask'
-    return new TracedHead(head, { name: nameOf(head), kind, to, isRemote: true }, contexts, this)
+    if (contexts.length === 0) return envelope
+    const kind = isTold(envelope) ? 'tell' : 'ask'
+    return new TracedEnvelope(envelope, { name: nameOf(envelope), kind, to, isRemote: true }, contexts, this)
   }
 
   /** Calls a handler in the contexts of its message. @throws what the handler throws */
@@ -258,27 +258,27 @@ class HandlerCall {
 }
 
 /** A queued message with contexts. The cell takes it apart before it calls the handler. */
-export class TracedHead implements Origin {
+export class TracedEnvelope implements Origin {
   readonly #message: TracedMessage
   readonly #contexts: readonly Context[]
   readonly #tracing: Tracing
-  #head: Head
+  #envelope: Envelope
 
-  constructor(head: Head, message: TracedMessage, contexts: readonly Context[], tracing: Tracing) {
-    this.#head = head
+  constructor(envelope: Envelope, message: TracedMessage, contexts: readonly Context[], tracing: Tracing) {
+    this.#envelope = envelope
     this.#message = message
     this.#contexts = contexts
     this.#tracing = tracing
   }
 
   /** The message as it was sent. */
-  get head(): Head {
-    return this.#head
+  get envelope(): Envelope {
+    return this.#envelope
   }
 
   /** The same contexts for a message that hooks have replaced. */
-  around(head: Head): TracedHead {
-    return new TracedHead(head, this.#message, this.#contexts, this.#tracing)
+  around(envelope: Envelope): TracedEnvelope {
+    return new TracedEnvelope(envelope, this.#message, this.#contexts, this.#tracing)
   }
 
   call(handler: () => unknown): unknown {
@@ -286,23 +286,23 @@ export class TracedHead implements Origin {
   }
 
   get message(): string {
-    return nameOf(this.#head)
+    return nameOf(this.#envelope)
   }
 
   set message(name: string) {
-    this.#head = headOf(name, originOf(this.#head))
+    this.#envelope = envelopeOf(name, originOf(this.#envelope))
   }
 
   get own(): boolean {
-    return originOf(this.#head)?.own ?? false
+    return originOf(this.#envelope)?.own ?? false
   }
 
   get last(): boolean {
-    return originOf(this.#head)?.last ?? false
+    return originOf(this.#envelope)?.last ?? false
   }
 
   get inner(): Origin | null {
-    return originOf(this.#head)
+    return originOf(this.#envelope)
   }
 
   /** The message within is begun instead. */
@@ -311,24 +311,24 @@ export class TracedHead implements Origin {
   }
 
   settle(value: unknown): void {
-    originOf(this.#head)?.settle(value)
+    originOf(this.#envelope)?.settle(value)
   }
 
   fail(error: Error, reason: 'handler' | 'refused'): void {
-    originOf(this.#head)?.fail(error, reason)
+    originOf(this.#envelope)?.fail(error, reason)
   }
 
   abandoned(reason: AbandonReason, cause?: Error): void {
-    originOf(this.#head)?.abandoned(reason, cause)
+    originOf(this.#envelope)?.abandoned(reason, cause)
   }
 
   undelivered(reason: DeadLetterReason, cause?: Error): boolean {
     this.#tracing.lost(this.#message, this.#contexts, reason)
-    return originOf(this.#head)?.undelivered(reason, cause) ?? true
+    return originOf(this.#envelope)?.undelivered(reason, cause) ?? true
   }
 
   remainingMs(): number | null {
-    return originOf(this.#head)?.remainingMs() ?? null
+    return originOf(this.#envelope)?.remainingMs() ?? null
   }
 }
 
@@ -343,6 +343,6 @@ export function isInternal(path: string): boolean {
 }
 
 /** A queued message without its contexts. */
-export function untraced(head: Head): Head {
-  return head instanceof TracedHead ? head.head : head
+export function untraced(envelope: Envelope): Envelope {
+  return envelope instanceof TracedEnvelope ? envelope.envelope : envelope
 }

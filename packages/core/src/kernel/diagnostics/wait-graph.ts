@@ -81,8 +81,8 @@ function circleOf(ask: NestedAsk): readonly NestedAsk[] | null {
 function isStuck(ask: NestedAsk): boolean {
   if (ask.settled || ask.asker.pendingTurn !== ask.turn) return false
   if (!ask.begun) return true
-  const head = ask.at?.pendingHead
-  return head === ask || (typeof head === 'object' && head.inner === ask)
+  const envelope = ask.at?.pendingEnvelope
+  return envelope === ask || (typeof envelope === 'object' && envelope.inner === ask)
 }
 
 /** The same for one circle wherever it was entered. */
@@ -91,19 +91,19 @@ function keyOf(paths: readonly string[]): string {
   return [...paths.slice(start), ...paths.slice(0, start)].join(' ')
 }
 
-/** Comes behind all that is queued by now, and looks again. */
+/** Comes behind all that is queued by now, and checks again. */
 class Suspicion implements Runnable {
   readonly kind = null
   readonly path: string
-  readonly #look: () => void
+  readonly #check: () => void
 
-  constructor(path: string, look: () => void) {
+  constructor(path: string, check: () => void) {
     this.path = path
-    this.#look = look
+    this.#check = check
   }
 
   receive(): void {
-    this.#look()
+    this.#check()
   }
 
   obey(): void {}

@@ -9,30 +9,30 @@ import { Ring } from './ring.ts'
 /** An actor handles at most so many messages before every other ready actor has had a turn. */
 export const TURN_MESSAGES = 128
 /** The time limit of one actor's turn, in ms. */
-const VISIT_MS = 2
+const RUN_MS = 2
 /** The time after which timers and sockets have a turn, in ms. */
 const SLICE_MS = 5
-/** Messages per look at the clock, which costs as much as four of them. If handlers are slow, there is one look each. */
-const MESSAGES_PER_LOOK = 64
-/** More messages than are ever handled between two looks. */
-const TURNS_PER_LOOK = 2 * MESSAGES_PER_LOOK
-/** The desired time between two looks, in ms. */
+/** Messages per clock check, which costs as much as four of them. If handlers are slow, there is one check each. */
+const MESSAGES_PER_CHECK = 64
+/** More messages than are ever handled between two checks. */
+const TURNS_PER_CHECK = 2 * MESSAGES_PER_CHECK
+/** The desired time between two checks, in ms. */
 const STRETCH_MS = 0.1
-/** Messages are slow if a full turn of them takes longer than `VISIT_MS`. Then there is a look after each. */
-const SLOW_MESSAGE_MS = VISIT_MS / TURN_MESSAGES
-/** After this time between two looks, in ms, the next messages have a look each, which shows whose handler is costly. */
+/** Messages are slow if a full turn of them takes longer than `RUN_MS`. Then there is a check after each. */
+const SLOW_MESSAGE_MS = RUN_MS / TURN_MESSAGES
+/** After this time between two checks, in ms, the next messages have a check each, which shows whose handler is costly. */
 const SUSPECT_MS = 1
-const SUSPECT_LOOKS = 32
-/** So many messages between two looks show that the handlers are fast. */
+const SUSPECT_CHECKS = 32
+/** So many messages between two checks show that the handlers are fast. */
 const FAST_MESSAGES = 16
 
 /** The entry of a turn that an urgent actor gets ahead of its place in the ring. */
-export const EARLY_VISIT: unknown = Object.freeze({ entry: 'early visit' })
+export const EARLY_RUN: unknown = Object.freeze({ entry: 'early run' })
 
 /** An actor's cell. */
 export interface Runnable {
   /** Handles one entry that was posted for it. It must not throw. */
-  receive(head: unknown, payload: unknown): void
+  receive(envelope: unknown, payload: unknown): void
   /** Takes a step of its lifecycle, from the system lane. It must not throw. */
   obey(signal: unknown): void
   /** For reports. */
@@ -69,7 +69,7 @@ interface DispatcherOptions {
  * A kind with costly handlers, or with a crowd of ready actors, gets a lane, to which its entries move from the ring in their order. After a slice of a lane, the
  * ring may take as long. So commits, replies and quiet actors wait for one costly handler, and not for all.
  *
- * It looks at the clock as rarely as possible, and counts messages in between.
+ * It checks the clock as rarely as possible, and counts messages in between.
  */
 export class Dispatcher {
   /** The urgent actors that have an entry in the ring, in the order of their next early turns. */
@@ -89,7 +89,7 @@ export class Dispatcher {
   readonly #endSlice: () => void
   #slots: unknown[] = new Array<unknown>(FIRST_CAPACITY * STRIDE).fill(undefined)
   #mask = FIRST_CAPACITY - 1
-  #head = 0
+  #first = 0
   #length = 0
   /** The system lane: alternately a cell and its signal. */
   readonly #signals = new Ring<unknown>()
@@ -99,37 +99,37 @@ export class Dispatcher {
   #inSlice = false
   /** An actor's turn has found that the slice is over. */
   #over = false
-  /** The time of the last look at the clock, in ms: at most a slice ago while an actor runs. */
-  lastLookMs = 0
+  /** The time of the last clock check, in ms: at most a slice ago while an actor runs. */
+  lastCheckMs = 0
   /** Whether handlers are slow at present: an actor should end its turn after each message then. */
   slow = false
-  /** Messages handled since the last look. */
-  private sinceLook = 0
-  /** The next look is due after so many messages. */
+  /** Messages handled since the last check. */
+  private sinceCheck = 0
+  /** The next check is due after so many messages. */
   private stretch = 1
-  /** Messages handled up to the last look. */
+  /** Messages handled up to the last check. */
   private handledBefore = 0
-  /** About how many actors have run since the last look. */
+  /** About how many actors have run since the last check. */
   private switches = 0
   /** When the present turn of an actor began, in ms. */
-  private visitStartMs = 0
-  /** An actor may have so many entries in the ring. 0 has each message looked at before it is queued. */
+  private runStartMs = 0
+  /** An actor may have so many entries in the ring. 0 has each message inspected before it is queued. */
   room: number = TURN_MESSAGES
   /** Runs each drain, unless it is null. */
   #around: ((drain: () => void) => void) | null = null
   readonly lanes: Lanes
   hasLanes = false
-  #suspectLooks = 0
-  /** Called at each look at the clock, with the running actor, and the messages and the time since the last look. */
-  onLook: ((running: Runnable, messages: number, tookMs: number) => void) | null = null
+  #suspectChecks = 0
+  /** Called at each clock check, with the running actor, and the messages and the time since the last check. */
+  onClockCheck: ((running: Runnable, messages: number, tookMs: number) => void) | null = null
   #sliceStartMs = 0
   /** How many slices have begun. */
   slices = 0
-  /** How many slices have begun and looks have been taken. */
-  #looks = 0
+  /** How many slices have begun and checks have been taken. */
+  #checks = 0
   /** The cell that has the turn; null between drains. The next two are its message, for `forward` and `stash`. */
   running: Runnable | null = null
-  head: unknown = undefined
+  envelope: unknown = undefined
   payload: unknown = undefined
   /** The latest promise that a handler has returned in this drain. */
   promise: Promise<unknown> | null = null
@@ -144,7 +144,7 @@ export class Dispatcher {
     this.taskContext = options.taskContext
     this.lanes = new Lanes(clock, scheduler, {
       serve: (lane) => this.taskContext.run(() => this.#tryServe(lane)),
-      lookSoon: () => this.lookSoon(),
+      checkClockSoon: () => this.checkClockSoon(),
       switched: (hasLanes) => {
         this.hasLanes = hasLanes
         this.#setRoom()
@@ -165,22 +165,22 @@ export class Dispatcher {
   }
 
   /** Appends a message for `cell`. */
-  post(cell: Runnable, head: unknown, payload: unknown): void {
+  post(cell: Runnable, envelope: unknown, payload: unknown): void {
     if (this.#length > this.#mask) this.#grow()
-    const at = ((this.#head + this.#length++) & this.#mask) * STRIDE
+    const at = ((this.#first + this.#length++) & this.#mask) * STRIDE
     const slots = this.#slots
     slots[at] = cell
-    slots[at + 1] = head
+    slots[at + 1] = envelope
     slots[at + 2] = payload
     // Faster than `!this.#awake`, which the engine compiles to a test for every falsy value.
     if (this.#awake === false) this.#wake()
   }
 
   /** Posts the turn of a cell that keeps its `queued` messages itself, and has none in the ring. */
-  postVisit(cell: Runnable, visit: unknown, queued: number): void {
+  postRun(cell: Runnable, entry: unknown, queued: number): void {
     const lane = this.hasLanes === true ? this.lanes.of(cell.kind) : undefined
-    if (lane?.mayRevisit(cell, queued) === true) lane.revisits.push({ actor: cell, head: visit, payload: queued })
-    else this.post(cell, visit, undefined)
+    if (lane?.mayRerun(cell, queued) === true) lane.reruns.push({ actor: cell, envelope: entry, payload: queued })
+    else this.post(cell, entry, undefined)
   }
 
   /** Posts a step of the cell's lifecycle. It runs as soon as the present message has been handled. */
@@ -201,17 +201,17 @@ export class Dispatcher {
     this.room = this.#around === null && !this.hasLanes ? TURN_MESSAGES : 0
   }
 
-  /** Has the clock looked at soon, so that the delays that wait for it start. */
-  lookSoon(): void {
+  /** Requests a clock check, so that the delays that wait for it start. */
+  checkClockSoon(): void {
     if (!this.#awake && !this.#inSlice) this.#wake()
   }
 
   /** Whether an actor takes a step of its lifecycle now, and handles no message. */
   get inStep(): boolean {
-    return this.running !== null && this.head === undefined
+    return this.running !== null && this.envelope === undefined
   }
 
-  /** The present entry is a step of a lifecycle. It counts for looks at the clock, but not as a message. */
+  /** The present entry is a step of a lifecycle. It counts for clock checks, but not as a message. */
   beginStep(): void {
     this.handledBefore--
     this.leaveMessage()
@@ -226,13 +226,13 @@ export class Dispatcher {
 
   /** The running actor takes a step of its lifecycle now, after its message. */
   leaveMessage(): void {
-    this.head = undefined
+    this.envelope = undefined
     this.payload = undefined
   }
 
   /** Whether an actor handles a message, and no step of a lifecycle follows it. */
   get beforeMessage(): boolean {
-    return this.#signalled === 0 && this.head !== undefined
+    return this.#signalled === 0 && this.envelope !== undefined
   }
 
   /** Runs a turn. @returns the promise that its handler has returned, if any */
@@ -245,20 +245,20 @@ export class Dispatcher {
   // For cells that handle several messages in one turn
 
   /** @returns how many messages the cell may handle */
-  beginVisit(): number {
-    this.visitStartMs = this.lastLookMs
+  beginRun(): number {
+    this.runStartMs = this.lastCheckMs
     return this.#quantum
   }
 
   /** Called after each message of a turn but the last. @returns whether the turn has to end */
-  visitOver(): boolean {
+  isRunOver(): boolean {
     if (this.#signalled > 0) return true
-    if (++this.sinceLook < this.stretch) return false
+    if (++this.sinceCheck < this.stretch) return false
     if (this.sliceOver()) {
-      // The drain has to stop too. Its own look would find that no time has passed.
+      // The drain has to stop too. Its own check would find that no time has passed.
       this.#over = true
       this.stretch = 0
-    } else if (!this.visitIsLong) return false
+    } else if (!this.isRunLong) return false
     // The drain counts the last message of the turn.
     this.handledBefore--
     return true
@@ -291,16 +291,16 @@ export class Dispatcher {
     this.#isBehind = false
     for (;;) {
       if (this.#signalled > 0) this.#obey()
-      else if (earlyTurns > 0) earlyTurns = this.#visitEarly() ? earlyTurns - 1 : 0
+      else if (earlyTurns > 0) earlyTurns = this.#runEarly() ? earlyTurns - 1 : 0
       else if (this.#length > 0) {
         isRingServed = true
         if (strategy !== undefined && this.#length > 1) this.#bringForward(strategy.choose(this.#length))
         if (this.hasLanes === false || !this.#divert()) this.#next()
       } else break
-      if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
+      if (++this.sinceCheck >= this.stretch && (this.#over || this.sliceOver())) {
         this.#isBehind = isRingServed
         if (this.slow && this.#length >= CROWD) this.lanes.crowded(this.running?.kind ?? null)
-        if (first) this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
+        if (first) this.lanes.drainedMs += this.lastCheckMs - this.#sliceStartMs
         this.#lastOfSlice = this.running
         this.#forget()
         this.#scheduler.yield(this.#resume)
@@ -313,10 +313,10 @@ export class Dispatcher {
   /** Nothing is left to do. @param first whether this was the first drain of its slice: timers and I/O end the slice then */
   #rest(first: boolean): void {
     if (first) {
-      this.look()
+      this.checkClock()
       this.#lastOfSlice = null
       this.lanes.clearCharges()
-      this.lanes.drainedMs += this.lastLookMs - this.#sliceStartMs
+      this.lanes.drainedMs += this.lastCheckMs - this.#sliceStartMs
       // Promise reactions follow now. They may be slow although the handlers were fast.
       this.stretch = 1
       this.#scheduler.yield(this.#endSlice)
@@ -328,7 +328,7 @@ export class Dispatcher {
   /** Moves an entry to the front of the ring; those before it keep their order. */
   #bringForward(chosen: number): void {
     const slots = this.#slots
-    const at = (i: number): number => ((this.#head + i) & this.#mask) * STRIDE
+    const at = (i: number): number => ((this.#first + i) & this.#mask) * STRIDE
     const from = at(chosen)
     const entry = slots.slice(from, from + STRIDE)
     for (let i = chosen; i > 0; i--) slots.copyWithin(at(i), at(i - 1), at(i - 1) + STRIDE)
@@ -337,25 +337,25 @@ export class Dispatcher {
 
   #next(): void {
     const slots = this.#slots
-    const at = this.#head * STRIDE
+    const at = this.#first * STRIDE
     const cell = slots[at] as Runnable
-    const head = slots[at + 1]
+    const envelope = slots[at + 1]
     const payload = slots[at + 2]
     // Frees the memory of handled messages.
     slots[at] = undefined
     slots[at + 1] = undefined
     slots[at + 2] = undefined
-    this.#head = (this.#head + 1) & this.#mask
+    this.#first = (this.#first + 1) & this.#mask
     this.#length--
     if (cell !== this.running) {
       this.running = cell
       this.switches++
     }
-    this.#receive(cell, head, payload)
+    this.#receive(cell, envelope, payload)
   }
 
   /** Gives the next urgent actor a turn. @returns whether there is time for another */
-  #visitEarly(): boolean {
+  #runEarly(): boolean {
     const [cell] = this.urgent
     this.urgent.delete(cell!)
     this.urgent.add(cell!)
@@ -365,7 +365,7 @@ export class Dispatcher {
     }
     this.running = cell!
     this.switches++
-    this.#receive(cell!, EARLY_VISIT, undefined)
+    this.#receive(cell!, EARLY_RUN, undefined)
     return this.#clock.now() - this.#sliceStartMs < SLICE_MS / 2
   }
 
@@ -379,31 +379,31 @@ export class Dispatcher {
     else obeyIsolated(this.taskContext, cell, signal)
   }
 
-  #receive(cell: Runnable, head: unknown, payload: unknown): void {
-    if (asyncContext.isChanged === false) cell.receive(head, payload)
-    else receiveIsolated(this.taskContext, cell, head, payload)
+  #receive(cell: Runnable, envelope: unknown, payload: unknown): void {
+    if (asyncContext.isChanged === false) cell.receive(envelope, payload)
+    else receiveIsolated(this.taskContext, cell, envelope, payload)
   }
 
   /** Frees the memory of the last message, and of a large empty ring. */
   #forget(): void {
     this.running = null
-    this.head = undefined
+    this.envelope = undefined
     this.payload = undefined
     this.promise = null
     if (this.#length === 0 && this.#mask >= KEPT_CAPACITY) {
       this.#slots = new Array<unknown>(FIRST_CAPACITY * STRIDE).fill(undefined)
       this.#mask = FIRST_CAPACITY - 1
-      this.#head = 0
+      this.#first = 0
     }
   }
 
   #grow(): void {
     const old = this.#slots
-    const start = this.#head * STRIDE
+    const start = this.#first * STRIDE
     // Filled, because arrays with holes are slower to read.
     const slots = old.slice(start).concat(old.slice(0, start), new Array<unknown>(old.length).fill(undefined))
     this.#slots = slots
-    this.#head = 0
+    this.#first = 0
     this.#mask = slots.length / STRIDE - 1
   }
 
@@ -411,7 +411,7 @@ export class Dispatcher {
 
   /** Moves the first entry of the ring to the lane of its kind. @returns false if there is no such lane */
   #divert(): boolean {
-    const lane = this.lanes.of((this.#slots[this.#head * STRIDE] as Runnable).kind)
+    const lane = this.lanes.of((this.#slots[this.#first * STRIDE] as Runnable).kind)
     if (lane === undefined) return false
     lane.add(this.#takeFirst())
     this.putAside()
@@ -420,10 +420,10 @@ export class Dispatcher {
 
   #takeFirst(): Entry {
     const slots = this.#slots
-    const at = this.#head * STRIDE
-    const entry = { actor: slots[at] as Runnable, head: slots[at + 1], payload: slots[at + 2] }
+    const at = this.#first * STRIDE
+    const entry = { actor: slots[at] as Runnable, envelope: slots[at + 1], payload: slots[at + 2] }
     for (let i = at; i < at + STRIDE; i++) slots[i] = undefined
-    this.#head = (this.#head + 1) & this.#mask
+    this.#first = (this.#first + 1) & this.#mask
     this.#length--
     return entry
   }
@@ -443,30 +443,30 @@ export class Dispatcher {
   #serve(lane: Lane): void {
     this.beginSlice()
     const { handled } = this
-    lane.throttle.beginTurn(this.lastLookMs)
-    while (this.#serveNext(lane) && lane.throttle.mayStart(this.lastLookMs));
-    if (!lane.served(this.lastLookMs, this.lastLookMs - this.#sliceStartMs, this.handled - handled)) this.#close(lane)
+    lane.throttle.beginTurn(this.lastCheckMs)
+    while (this.#serveNext(lane) && lane.throttle.mayStart(this.lastCheckMs));
+    if (!lane.served(this.lastCheckMs, this.lastCheckMs - this.#sliceStartMs, this.handled - handled)) this.#close(lane)
   }
 
   /** @returns false if the lane is empty, or its slice is over */
   #serveNext(lane: Lane): boolean {
-    const { lastLookMs, handled } = this
+    const { lastCheckMs, handled } = this
     let cell: Runnable | null = null
     if (this.#signalled > 0) this.#obey()
     else if (lane.size > 0) {
-      const { actor, head, payload } = lane.take()
+      const { actor, envelope, payload } = lane.take()
       cell = actor as Runnable
       this.stretch = 1
       this.running = cell
-      this.#receive(cell, head, payload)
+      this.#receive(cell, envelope, payload)
     } else if (lane.tasks.size > 0) {
       this.running = null
       this.beginStep()
       this.lanes.runTask(lane.kind, lane.tasks.shift()!)
     } else return false
-    this.sinceLook++
+    this.sinceCheck++
     const isOver = this.#over || this.sliceOver()
-    if (cell !== null) lane.handled(cell, this.lastLookMs - lastLookMs, this.handled - handled)
+    if (cell !== null) lane.handled(cell, this.lastCheckMs - lastCheckMs, this.handled - handled)
     return !isOver && !lane.isInterrupted
   }
 
@@ -476,8 +476,8 @@ export class Dispatcher {
     if (lane.size === 0) return
     while (this.#length > 0) lane.add(this.#takeFirst())
     while (lane.size > 0) {
-      const { actor, head, payload } = lane.revisits.shift() ?? lane.entries.shift()!
-      this.post(actor as Runnable, head, payload)
+      const { actor, envelope, payload } = lane.reruns.shift() ?? lane.entries.shift()!
+      this.post(actor as Runnable, envelope, payload)
     }
   }
 
@@ -485,25 +485,25 @@ export class Dispatcher {
 
   /** How many messages all actors together have handled so far. */
   get handled(): number {
-    return this.handledBefore + this.sinceLook
+    return this.handledBefore + this.sinceCheck
   }
 
   /** A number that is unique to the present message on this node. */
   get turn(): number {
-    return this.#looks * TURNS_PER_LOOK + this.sinceLook
+    return this.#checks * TURNS_PER_CHECK + this.sinceCheck
   }
 
   /** True for about one message of eight, for work that need not be done for all. */
   get nowAndThen(): boolean {
-    return (this.sinceLook & 7) === 0
+    return (this.sinceCheck & 7) === 0
   }
 
   /** The present entry was not handled, so its cost says nothing about handlers. */
   putAside(): void {
-    this.sinceLook--
+    this.sinceCheck--
   }
 
-  /** Starts the timeouts that wait for a look at the clock. */
+  /** Starts the timeouts that wait for a clock check. */
   startLazyTimeouts(): void {
     this.#timers.startLazy(this.#clock.now())
   }
@@ -514,56 +514,56 @@ export class Dispatcher {
     this.#over = false
     this.slices++
     this.lanes.beginSlice()
-    this.#sliceStartMs = this.lastLookMs = this.#clock.now()
+    this.#sliceStartMs = this.lastCheckMs = this.#clock.now()
     this.#count()
-    // New messages may be slow, so the first few have a look each.
+    // New messages may be slow, so the first few have a check each.
     this.stretch = 1
-    this.#timers.startLazy(this.lastLookMs)
+    this.#timers.startLazy(this.lastCheckMs)
   }
 
-  /** Looks at the clock. @returns whether timers and sockets are due for a turn */
+  /** Checks the clock. @returns whether timers and sockets are due for a turn */
   private sliceOver(): boolean {
-    this.look()
-    return this.lastLookMs - this.#sliceStartMs >= SLICE_MS
+    this.checkClock()
+    return this.lastCheckMs - this.#sliceStartMs >= SLICE_MS
   }
 
-  private get visitIsLong(): boolean {
-    return this.lastLookMs - this.visitStartMs >= VISIT_MS
+  private get isRunLong(): boolean {
+    return this.lastCheckMs - this.runStartMs >= RUN_MS
   }
 
-  private look(): void {
+  private checkClock(): void {
     const nowMs = this.#clock.now()
-    const tookMs = nowMs - this.lastLookMs
+    const tookMs = nowMs - this.lastCheckMs
     this.slow = tookMs > SLOW_MESSAGE_MS * this.stretch
     if (tookMs >= this.#options.slowTurnMs && this.running !== null) {
       this.#options.onSlowTurn(this.running.path, tookMs, this.switches <= 1)
     }
-    if (this.onLook !== null && this.running !== null) this.onLook(this.running, this.sinceLook, tookMs)
-    if (this.slow && this.sinceLook === 1 && this.running !== null) this.lanes.charge(this.running.kind, tookMs)
-    else if (!this.slow && this.sinceLook >= FAST_MESSAGES) this.lanes.clearCharges()
-    if (tookMs >= SUSPECT_MS) this.#suspectLooks = SUSPECT_LOOKS
-    else if (this.#suspectLooks > 0) this.#suspectLooks--
-    if (this.slow || this.#suspectLooks > 0) this.stretch = 1
-    else if (tookMs < STRETCH_MS / 2) this.stretch = Math.min(MESSAGES_PER_LOOK, this.stretch * 2)
+    if (this.onClockCheck !== null && this.running !== null) this.onClockCheck(this.running, this.sinceCheck, tookMs)
+    if (this.slow && this.sinceCheck === 1 && this.running !== null) this.lanes.charge(this.running.kind, tookMs)
+    else if (!this.slow && this.sinceCheck >= FAST_MESSAGES) this.lanes.clearCharges()
+    if (tookMs >= SUSPECT_MS) this.#suspectChecks = SUSPECT_CHECKS
+    else if (this.#suspectChecks > 0) this.#suspectChecks--
+    if (this.slow || this.#suspectChecks > 0) this.stretch = 1
+    else if (tookMs < STRETCH_MS / 2) this.stretch = Math.min(MESSAGES_PER_CHECK, this.stretch * 2)
     else if (tookMs > STRETCH_MS) this.stretch = Math.max(1, this.stretch >> 1)
-    this.lastLookMs = nowMs
+    this.lastCheckMs = nowMs
     this.#count()
     if (this.slow) this.#timers.startLazy(nowMs)
     else this.#timers.tell(nowMs)
   }
 
   #count(): void {
-    this.handledBefore += this.sinceLook
-    this.sinceLook = 0
+    this.handledBefore += this.sinceCheck
+    this.sinceCheck = 0
     this.switches = 0
-    this.#looks++
+    this.#checks++
   }
 }
 
 // Functions of their own, because V8 allocates the variables of a closure at each call, also if it does not create the closure.
 
-function receiveIsolated(taskContext: TaskContext, cell: Runnable, head: unknown, payload: unknown): void {
-  taskContext.run(() => cell.receive(head, payload))
+function receiveIsolated(taskContext: TaskContext, cell: Runnable, envelope: unknown, payload: unknown): void {
+  taskContext.run(() => cell.receive(envelope, payload))
 }
 
 function obeyIsolated(taskContext: TaskContext, cell: Runnable, signal: unknown): void {

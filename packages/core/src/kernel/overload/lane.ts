@@ -25,7 +25,7 @@ export type Task = () => Promise<unknown> | undefined
 /** An entry of the dispatcher's ring. */
 export interface Entry {
   readonly actor: object
-  readonly head: unknown
+  readonly envelope: unknown
   readonly payload: unknown
 }
 
@@ -36,8 +36,8 @@ export interface Entry {
 export class Lane {
   readonly kind: string
   readonly entries: Ring<Entry> = new Ring()
-  /** The next visits of actors that have had their place in this round. The payload is the number of their queued messages. */
-  readonly revisits: Ring<Entry> = new Ring()
+  /** The next mailbox runs of actors that have had their place in this round. The payload is the number of their queued messages. */
+  readonly reruns: Ring<Entry> = new Ring()
   readonly tasks: Ring<Task> = new Ring()
   /** Asks wait here for the thread, although the mailboxes of their actors may be empty. */
   readonly admission: Admission
@@ -51,7 +51,7 @@ export class Lane {
   /** The time that actors have left in this round. */
   readonly #budgets = new WeakMap<object, number>()
   #meanMs = COSTLY_MS
-  /** The actor of the latest of `entries`, and its visits since then. */
+  /** The actor of the latest of `entries`, and its mailbox runs since then. */
   #latest: object | null = null
   #inARow = 0
   /** The actors whose handlers have returned promises in this turn. */
@@ -64,7 +64,7 @@ export class Lane {
 
   /** The number of entries. */
   get size(): number {
-    return this.entries.size + this.revisits.size
+    return this.entries.size + this.reruns.size
   }
 
   /** The number of entries that are work. Flow control puts a marker behind the messages of each remote sender. */
@@ -73,15 +73,15 @@ export class Lane {
   }
 
   add(entry: Entry): void {
-    if (isMarker(entry.head)) this.#markers++
+    if (isMarker(entry.envelope)) this.#markers++
     this.entries.push(entry)
   }
 
   // Rounds
 
-  /** Whether an actor gets another visit without passing through the lane again. */
-  mayRevisit(actor: object, queued: number): boolean {
-    // A visit for a marker takes no time. At the end of the lane, it would count as backlog.
+  /** Whether an actor gets another mailbox run without passing through the lane again. */
+  mayRerun(actor: object, queued: number): boolean {
+    // A mailbox run for a marker takes no time. At the end of the lane, it would count as backlog.
     if (queued === 0 || this.#budgets.has(actor)) return true
     // Otherwise the second of two asks would wait for two rounds, and miss a deadline that the whole backlog fits in.
     return (
@@ -89,20 +89,20 @@ export class Lane {
     )
   }
 
-  /** A revisit may be posted before its actor's time is used up. It then goes to the end of the lane. */
-  #hasRevisit(): boolean {
-    for (let entry = this.revisits.peek(); entry !== undefined; entry = this.revisits.peek()) {
-      if (this.mayRevisit(entry.actor, entry.payload as number)) return true
-      this.entries.push(this.revisits.shift()!)
+  /** A rerun may be posted before its actor's time is used up. It then goes to the end of the lane. */
+  #hasRerun(): boolean {
+    for (let entry = this.reruns.peek(); entry !== undefined; entry = this.reruns.peek()) {
+      if (this.mayRerun(entry.actor, entry.payload as number)) return true
+      this.entries.push(this.reruns.shift()!)
     }
     return false
   }
 
   /** The lane must have an entry. */
   take(): Entry {
-    if (this.#hasRevisit()) return this.revisits.shift()!
+    if (this.#hasRerun()) return this.reruns.shift()!
     const entry = this.entries.shift()!
-    if (isMarker(entry.head)) this.#markers--
+    if (isMarker(entry.envelope)) this.#markers--
     this.#latest = entry.actor
     this.#inARow = 0
     this.#budgets.set(entry.actor, BUDGET * Math.max(this.#meanMs, this.throttle.costMs))
@@ -137,7 +137,7 @@ export class Lane {
 
   /** An empty lane gets its turns only to be closed. */
   isDue(nowMs: number): boolean {
-    if (this.#hasRevisit()) return true
+    if (this.#hasRerun()) return true
     return this.throttle.isDue(nowMs) && (this.size + this.tasks.size > 0 || !this.throttle.isSpacing)
   }
 
@@ -157,7 +157,7 @@ export class Lane {
     if (this.#lightTurns < LIGHT_TURNS || this.throttle.isSpacing || this.tasks.size > 0) return true
     if (this.size >= CROWD / 4 && tookMs > CROWD_MESSAGE_MS * messages) return true
     // Refusals and the cheap messages of one actor are light too, and costly entries may wait behind them.
-    return this.size > 0 && (this.revisits.size > 0 || !this.admission.isCalm)
+    return this.size > 0 && (this.reruns.size > 0 || !this.admission.isCalm)
   }
 
   /** Records the time of the promise reactions after a turn. */
@@ -171,6 +171,6 @@ export class Lane {
 }
 
 /** A marker is a message without a name. */
-export function isMarker(head: unknown): boolean {
-  return typeof head === 'object' && head !== null && 'message' in head && head.message === ''
+export function isMarker(envelope: unknown): boolean {
+  return typeof envelope === 'object' && envelope !== null && 'message' in envelope && envelope.message === ''
 }

@@ -11,7 +11,7 @@ test('a lane that spaces its starts continues under fake timers', async (t) => {
     {
       serve: (lane) => (lane.tasks.size > 0 ? lanes.runTask(lane.kind, lane.tasks.shift()) : lanes.close(lane)),
       switched() {},
-      lookSoon() {},
+      checkClockSoon() {},
     },
   )
   for (let i = 0; i < 4; i++) lanes.continued('jobs', '', 0)
@@ -28,7 +28,7 @@ test('many tasks of a kind start together only while their promise reactions are
   const lanes = new Lanes({ ...clock, now: () => nowMs }, scheduler, {
     serve: (lane) => lanes.close(lane),
     switched() {},
-    lookSoon() {},
+    checkClockSoon() {},
   })
   const startedOf100 = async (kind, costMs) => {
     const task = () => Promise.resolve().then(() => (nowMs += costMs))

@@ -23,7 +23,7 @@ interface LaneHost {
   /** The first lane has opened, or the last one has closed. */
   switched(hasLanes: boolean): void
   /** Starts a slice soon, unless one is running. */
-  lookSoon(): void
+  checkClockSoon(): void
 }
 
 /**
@@ -169,7 +169,7 @@ export class Lanes {
     this.#open.get(kind)?.throttle.continued(nowMs, tookMs)
     if (stall !== null) this.#opened(kind).throttle.stalled(nowMs, stall)
     // Only a slice marks the next iteration.
-    if (this.#continuations.hasCostly) this.#host.lookSoon()
+    if (this.#continuations.hasCostly) this.#host.checkClockSoon()
   }
 
   /** The time of the promise reactions that are due, and of short chains that follow them. */

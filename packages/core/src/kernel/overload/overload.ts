@@ -3,7 +3,7 @@ import type { Cancellable, Runtime } from '../../host/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../host/scope.ts'
 import type { TimerQueue } from '../../host/timer-queue.ts'
 import { type AskOptions, EARLIER_QUEUE } from '../ask/ask.ts'
-import { askIn, isAwaited, type Origin } from '../ask/origin.ts'
+import { isAwaited, loadOf, type Origin } from '../ask/origin.ts'
 import { Admission, type DueAsk, type EarlierQueue, hasWaited, spareMs } from './admission.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
 import type { Lanes } from './lanes.ts'
@@ -139,7 +139,7 @@ export function dueAskOf(
   remainingMs: number | null = origin.remainingMs(),
 ): DueAsk | null {
   if (remainingMs === null) return null
-  const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue = null } = askIn(origin)
+  const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue = null } = loadOf(origin) ?? {}
   const waitedMs = earlierQueue?.waitedMs ?? 0
   return { name, timeoutMs: waitedMs + timeoutMs, remainingMs, roundTripMs, earlierQueue }
 }
@@ -153,7 +153,7 @@ export function throughQueue(options: AskOptions, queue: EarlierQueue): AskOptio
 
 /** Calls the handler of an ask, whose own asks then inherit its `heldLimits`. */
 export function inScopeOf<T>(origin: Origin | null, handler: () => T): T {
-  const heldLimits = origin && askIn(origin).heldLimits
+  const heldLimits = origin && loadOf(origin)?.heldLimits
   if (origin === null || !heldLimits?.length) return handler()
   const slot = currentScope()
   if (slot === undefined) return runInScope(scopeOf(origin, heldLimits), handler)

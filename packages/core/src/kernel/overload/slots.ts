@@ -1,5 +1,5 @@
 import { runInScope } from '../../host/scope.ts'
-import { askIn, type Head, type Origin, originOf } from '../ask/origin.ts'
+import { type Envelope, loadOf, type Origin, originOf } from '../ask/origin.ts'
 import type { Cell } from '../cell/cell.ts'
 import { Ring } from '../dispatch/ring.ts'
 import type { InFlightLimit, Sender, Slot } from './in-flight-limit.ts'
@@ -11,7 +11,7 @@ const OVERDUE_MS = 30_000
 const MAX_TELL_MS = 300_000
 
 /**
- * The slots of one actor with `maxInFlight`. It requests one at a time, in place of posting a visit. This object is also the entry of the
+ * The slots of one actor with `maxInFlight`. It requests one at a time, in place of posting a mailbox run. This object is also the entry of the
  * ring for a granted slot, because a stopped actor no longer has it.
  */
 export class Slots {
@@ -19,7 +19,7 @@ export class Slots {
   readonly #limit: InFlightLimit
   /** The numbers of the queued messages in the limit's order. A mailbox that reorders its messages keeps the same numbers. */
   readonly #arrivals = new Ring<number>()
-  /** From the request until the end of its visit. */
+  /** From the request until the end of its run. */
   #next: Slot | null = null
   /** The slots of the pending handlers, oldest first. */
   readonly #pending = new Set<Slot>()
@@ -39,7 +39,7 @@ export class Slots {
     this.#dropTaken()
     // A marker takes no time. At the end of the limit's queue, it would count as backlog.
     if (isMarker(origin)) return void this.#arrivals.push(0)
-    const ask = origin && askIn(origin)
+    const ask = origin && loadOf(origin)
     const arrival = ask?.arrival ?? this.#limit.nextArrival()
     this.#arrivals.push(arrival)
     if (ask?.heldLimits != null) this.expect(ask.heldLimits, arrival)
@@ -57,7 +57,7 @@ export class Slots {
     const cell = this.#cell
     this.#dropTaken()
     const arrival = this.#arrivals.peek() ?? this.#limit.nextArrival()
-    this.#next = this.#limit.request(arrival, () => cell.dispatcher.postVisit(cell, this, cell.queued))
+    this.#next = this.#limit.request(arrival, () => cell.dispatcher.postRun(cell, this, cell.queued))
     this.#mark(this.#next)
   }
 
@@ -70,18 +70,18 @@ export class Slots {
     else if (slot.arrival <= this.#latest.actor) this.#limit.mark(slot, 'actor')
   }
 
-  /** Uses the granted slot. @param visit handles at most one message */
-  use(visit: () => void): void {
+  /** Uses the granted slot. @param run handles at most one message */
+  use(run: () => void): void {
     const { dispatcher } = this.#cell
     const slot = this.#next!
-    const promise = dispatcher.promiseOfTurn(() => runInScope(slot, visit))
+    const promise = dispatcher.promiseOfTurn(() => runInScope(slot, run))
     this.#next = null
     // The actor's next message competes for the slot that becomes free.
     this.#cell.schedule()
     if (promise === null) return void this.#limit.release(slot)
 
-    const remainingMs = originOf((dispatcher.head ?? '') as Head)?.remainingMs() ?? null
-    slot.overdueAtMs = dispatcher.lastLookMs + (remainingMs === null ? MAX_TELL_MS : remainingMs + OVERDUE_MS)
+    const remainingMs = originOf((dispatcher.envelope ?? '') as Envelope)?.remainingMs() ?? null
+    slot.overdueAtMs = dispatcher.lastCheckMs + (remainingMs === null ? MAX_TELL_MS : remainingMs + OVERDUE_MS)
     this.#pending.add(slot)
     const release = (): void => this.#release(slot)
     promise.then(release, release)

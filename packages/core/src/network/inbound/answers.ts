@@ -20,6 +20,7 @@ import type { AbandonReason, Origin } from '../../kernel/ask/origin.ts'
 import type { PendingAsk } from '../../kernel/ask/pending-ask.ts'
 import { isDeclined, isReplied, markDeclined, markReplied } from '../../kernel/ask/replied.ts'
 import { MARGIN } from '../../kernel/overload/admission.ts'
+import type { AskLoad } from '../../kernel/overload/ask-load.ts'
 import type { RemotingContext } from '../context.ts'
 import type { Question } from '../outbound/messages.ts'
 import type { Association } from '../peers/association.ts'
@@ -142,7 +143,7 @@ const MAX_TEXT = 16 * 1024
 const EXPLANATION_MS = 50
 
 /** The origin of an ask from another node. It sends the answer back over the same link. */
-export class RemoteReply implements Origin, Question {
+export class RemoteReply implements Origin, AskLoad, Question {
   message: string
   caller: Caller | null = null
   /** Decides whether the asker may still get a value, and otherwise gives the reason. Null for most asks. */
@@ -187,6 +188,10 @@ export class RemoteReply implements Origin, Question {
 
   get own(): boolean {
     return false
+  }
+
+  get load(): AskLoad {
+    return this
   }
 
   get isRefusable(): boolean {

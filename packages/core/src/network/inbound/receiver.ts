@@ -3,7 +3,7 @@ import { MalformedFrameError } from '../../host/errors.ts'
 import type { DeadLetterReason } from '../../kernel/actor/dead-letter.ts'
 import { type Caller, CallerTell } from '../../kernel/ask/caller.ts'
 import { type OfferError, type OfferFailureReason, PendingOffer } from '../../kernel/ask/offer.ts'
-import { type Head, nameOf, type Origin, originOf } from '../../kernel/ask/origin.ts'
+import { type Envelope as LocalEnvelope, nameOf, type Origin, originOf } from '../../kernel/ask/origin.ts'
 import { markReplied } from '../../kernel/ask/replied.ts'
 import type { LocalTarget } from '../../kernel/cell/cell-host.ts'
 import { onlyReads } from '../../kernel/cell/reads.ts'
@@ -194,18 +194,18 @@ export class Receiver {
     const { objects } = cbor
     const sizeBytes = encoded.end - encoded.start
     const account = typeof to === 'number' ? this.#credit.received(to, sizeBytes) : null
-    let sent: Head = origin ?? name
+    let sent: LocalEnvelope = origin ?? name
     // Strangers may neither name a caller nor fill the records of traces.
     const trusted = contexts === undefined || this.#scope.isStranger ? undefined : contexts
     if (trusted !== undefined && origin !== null) origin.heldLimits = heldLimitsIn(trusted)
     if (trusted !== undefined && hasCaller(name, trusted)) {
       let caller: Caller
       ;[caller, name, payload] = readWithCaller(payload)
-      sent = headBy(caller, name, origin)
+      sent = envelopeBy(caller, name, origin)
     }
     const isMessage = this.#isMessage(name)
     const target = isMessage ? this.#targetOf(to) : null
-    const head =
+    const local =
       trusted === undefined || node.tracing === null
         ? sent
         : node.tracing.arrived(
@@ -215,12 +215,12 @@ export class Receiver {
           )
     if (isOffered && account !== null) this.#credit.offerArrived(account, target)
     if (target === null) {
-      this.#noTarget(isMessage, to, name, payload, originOf(head))
+      this.#noTarget(isMessage, to, name, payload, originOf(local))
       this.#dropped(account, isOffered, sizeBytes, objects)
-    } else if (account !== null) this.#enqueue(target, head, payload, isOffered, account, sizeBytes, objects)
+    } else if (account !== null) this.#enqueue(target, local, payload, isOffered, account, sizeBytes, objects)
     // Services of the runtime get the uid of the sending node with each message.
-    else if (!target.enqueue(head, new FromPeer(this.#scope.peerUid, payload)))
-      node.undelivered('mailbox-full', target.path, name, payload, originOf(head))
+    else if (!target.enqueue(local, new FromPeer(this.#scope.peerUid, payload)))
+      node.undelivered('mailbox-full', target.path, name, payload, originOf(local))
   }
 
   #deliverAhead(to: number, name: string, encoded: Encoded, link: OpenLink): void {
@@ -270,7 +270,7 @@ export class Receiver {
       else node.dropped('mailbox-full', this.#scope.nameOf(to), name, payload, origin)
       return void drop(objects)
     }
-    const head = session.caller === null ? (origin ?? name) : headBy(session.caller, name, origin)
+    const local = session.caller === null ? (origin ?? name) : envelopeBy(session.caller, name, origin)
     const sent = { name, payload }
     const stopsWaiting = this.#credit.waits(account, sizeBytes, objects)
     session.screen(target, relay, sent, (verdict) => {
@@ -280,7 +280,7 @@ export class Receiver {
         return void drop(objects)
       }
       if (isPoll) session.guard(origin, target, relay, sent)
-      this.#enqueue(target, head, verdict.payload, isOffered, account, sizeBytes, objects)
+      this.#enqueue(target, local, verdict.payload, isOffered, account, sizeBytes, objects)
     })
   }
 
@@ -292,7 +292,7 @@ export class Receiver {
 
   #enqueue(
     target: LocalTarget,
-    head: Head,
+    local: LocalEnvelope,
     payload: unknown,
     isOffered: boolean,
     account: Account,
@@ -300,24 +300,24 @@ export class Receiver {
     objects: number,
   ): void {
     const hasRoom = !this.#credit.isFullFor(account.to)
-    if (hasRoom && isOffered) return void this.#offer(target, head, payload, account, sizeBytes, objects)
+    if (hasRoom && isOffered) return void this.#offer(target, local, payload, account, sizeBytes, objects)
     if (isOffered) this.#credit.offerEnded(account)
-    const isKept = hasRoom && target.enqueue(head, payload)
-    if (!isKept) this.#remoting.node.dropped('mailbox-full', target.path, nameOf(head), payload, originOf(head))
+    const isKept = hasRoom && target.enqueue(local, payload)
+    if (!isKept) this.#remoting.node.dropped('mailbox-full', target.path, nameOf(local), payload, originOf(local))
     this.#credit.queued(account, sizeBytes, objects, target, isKept)
   }
 
   /** Queues a message once there is room for it. Waiting messages count, and there is no credit for more. */
   #offer(
     target: LocalTarget,
-    head: Head,
+    local: LocalEnvelope,
     payload: unknown,
     account: Account,
     sizeBytes: number,
     objects: number,
   ): void {
     const { node } = this.#remoting
-    const name = nameOf(head)
+    const name = nameOf(local)
     const ended = (isKept: boolean): void => {
       this.#credit.offerEnded(account)
       this.#credit.queued(account, sizeBytes, objects, target, isKept)
@@ -326,7 +326,7 @@ export class Receiver {
       node.undelivered(reason as DeadLetterReason, target.path, name, payload, null)
       ended(false)
     }
-    const obstacle = target.offer(head, payload)
+    const obstacle = target.offer(local, payload)
     if (obstacle === null) return void ended(true)
     if (obstacle !== 'full') return void refused(obstacle)
     const offer = new PendingOffer(target.ref, name, Number.POSITIVE_INFINITY)
@@ -336,7 +336,7 @@ export class Receiver {
       () => ended(true),
       (error: OfferError) => refused(error.reason),
     )
-    target.waitForRoom(offer, payload, head)
+    target.waitForRoom(offer, payload, local)
   }
 
   #isMessage(name: string): boolean {
@@ -374,8 +374,8 @@ export class Receiver {
   }
 }
 
-/** The head of a message with a caller. */
-function headBy(caller: Caller, name: string, origin: RemoteReply | null): Head {
+/** The envelope of a message with a caller. */
+function envelopeBy(caller: Caller, name: string, origin: RemoteReply | null): LocalEnvelope {
   if (origin === null) return new CallerTell(name, caller)
   origin.caller = caller
   origin.message = name

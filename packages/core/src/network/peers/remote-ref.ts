@@ -11,7 +11,7 @@ import { handOn } from '../../kernel/ask/ask-failure.ts'
 import { type Caller, CallerTell, callerIn } from '../../kernel/ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../../kernel/ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, refusedOffer } from '../../kernel/ask/offer.ts'
-import { askIn, type Origin } from '../../kernel/ask/origin.ts'
+import { askIn, loadOf, type Origin } from '../../kernel/ask/origin.ts'
 import { type Asked, PendingAsk } from '../../kernel/ask/pending-ask.ts'
 import type { OutgoingAsk } from '../inbound/answers.ts'
 import type { Remoting } from '../remoting.ts'
@@ -96,7 +96,7 @@ export class RemoteRef<P> extends ActorRef<P> {
       if (wrong !== null) return this.#refuse(name, wrong)
     }
     const { askTimeoutMs, dispatcher, timers } = this.#remoting.node
-    const { running, head } = dispatcher
+    const { running, envelope } = dispatcher
     const timeoutMs = options?.timeoutMs ?? askTimeoutMs
     let pending: PendingAsk
     let answer: Promise<never>
@@ -105,12 +105,12 @@ export class RemoteRef<P> extends ActorRef<P> {
     if (running instanceof Asker) {
       const nested = new NestedAsk(this, name, timeoutMs, running, turnOf(running, dispatcher))
       answer = nested.answer()
-      if (nested.startLocally(timers, head)) dispatcher.lookSoon()
+      if (nested.startLocally(timers, envelope)) dispatcher.checkClockSoon()
       pending = nested
     } else {
       pending = new PendingAsk(this, name, timeoutMs)
       answer = pending.answer()
-      if (timers.addLazy(pending, timeoutMs)) dispatcher.lookSoon()
+      if (timers.addLazy(pending, timeoutMs)) dispatcher.checkClockSoon()
     }
     this.#ask(payload, pending.actFor(callerIn(options)).inPlaceOf(options), options?.signal)
     return answer
@@ -291,7 +291,7 @@ class RelayedAsk extends PendingAsk {
   }
 
   override get heldLimits(): readonly number[] | null {
-    return askIn(this.#origin).heldLimits ?? null
+    return loadOf(this.#origin)?.heldLimits ?? null
   }
 
   protected override succeedWith(value: unknown): void {

@@ -9,7 +9,7 @@ const ID_BYTES = 4
 /** A longer chain of limited types relies on spare slots. */
 const MAX_IDS = 32
 
-/** Adds `Origin.heldLimits`. */
+/** Adds `AskLoad.heldLimits`. */
 export function withHeldLimits(contexts: Encoded | undefined, heldLimits: readonly number[]): Encoded {
   const ids = heldLimits.slice(0, MAX_IDS).flatMap((id) => [id >>> 24, id >>> 16, id >>> 8, id])
   return withContext(contexts, ContextKey.heldLimits, ids)

@@ -1,5 +1,12 @@
 import type { ActorSystem, Caller, DeadLetterReason, Ref } from '@troupe/core'
-import { type AbandonReason, type ActorRef, nodeOf, type Origin, type PendingAsk } from '@troupe/core/internal/kernel'
+import {
+  type AbandonReason,
+  type ActorRef,
+  type AskLoad,
+  nodeOf,
+  type Origin,
+  type PendingAsk,
+} from '@troupe/core/internal/kernel'
 import { firstUidOf } from '@troupe/core/internal/network'
 import { type Carrier, internalsOf } from '@troupe/core/internal/operations'
 import { localData } from '../../local/local-data.ts'
@@ -435,7 +442,7 @@ export class Router {
 }
 
 /** One attempt of a request. It is not an ask of the running actor, whose deadline or termination would abort it. */
-class Transmission implements Origin {
+class Transmission implements Origin, AskLoad {
   message = '$request'
   readonly own = false
   readonly pending: Pending
@@ -458,6 +465,10 @@ class Transmission implements Origin {
   /** An expired request still takes its place in the stream. */
   begin(): boolean {
     return true
+  }
+
+  get load(): AskLoad {
+    return this
   }
 
   get timeoutMs(): number {

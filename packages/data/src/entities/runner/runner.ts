@@ -1,8 +1,10 @@
 import { type AnyRef, type Caller, inspect } from '@troupe/core'
 import {
   type ActorRef,
+  type AskLoad,
   askIn,
   backoffMs,
+  loadOf,
   markReplied,
   NewerFormatError,
   type Origin,
@@ -108,7 +110,7 @@ export class Runner implements MessageRunner {
   /** With `maxInFlight`, the ask of another actor may need a slot out of order. */
   #announce({ arrival, origin }: Inbound): void {
     if (arrival === undefined || origin === null || this.actor === null) return
-    const { heldLimits } = askIn(origin)
+    const heldLimits = loadOf(origin)?.heldLimits
     if (heldLimits != null) spawnedActor.expect(this.actor, heldLimits, arrival)
   }
 
@@ -349,7 +351,7 @@ function failWithSetUp(message: Inbound, { failure }: BackingOff): void {
  * It gives the runtime that message's name, deadline and abort.
  * An abort does not interrupt a turn that has effects, because the turn's failure would undo them.
  */
-class Ticket implements Origin {
+class Ticket implements Origin, AskLoad {
   message: string = TICKET
   /** Whether it has started a small turn. */
   own = false
@@ -365,6 +367,10 @@ class Ticket implements Origin {
 
   begin(): boolean {
     return this.#runner.begin(this)
+  }
+
+  get load(): AskLoad {
+    return this
   }
 
   get arrival(): number | undefined {

@@ -1,11 +1,11 @@
-// The slow path of `Cell.receive`. A visit is an entry of the ring that handles the messages in the actor's own queues.
+// The slow path of `Cell.receive`. A mailbox run is an entry of the ring that handles the messages in the actor's own queues.
 
 import { asyncContext } from '../../host/isolation.ts'
-import { type Head, nameOf, type Origin } from '../ask/origin.ts'
-import { EARLY_VISIT } from '../dispatch/dispatcher.ts'
+import { type Envelope, nameOf, type Origin } from '../ask/origin.ts'
+import { noteSetupTrouble } from '../diagnostics/lateness.ts'
+import { EARLY_RUN } from '../dispatch/dispatcher.ts'
 import { Fifo, UnboundedMailbox } from '../mailbox/fifo.ts'
-import { noteSetupTrouble } from '../overload/lateness.ts'
-import { Slots } from '../overload/slots.ts'
+import { Slots } from '../overload/gate.ts'
 import { RESTARTING, STOPPED, STOPPING } from '../supervision/states.ts'
 import type { Cell } from './cell.ts'
 import * as interleaving from './interleaving.ts'
@@ -19,25 +19,24 @@ const { DISTURBED, FRESH, QUEUED } = MODES
 // Entries of the ring that are not messages.
 
 const START: unknown = Object.freeze({ entry: 'start' })
-/** A visit handles the messages in the actor's own queues. */
-const VISIT: unknown = Object.freeze({ entry: 'visit' })
+const MAILBOX_RUN: unknown = Object.freeze({ entry: 'mailbox run' })
 
-export function receiveQueued(cell: Cell, head: unknown, payload: unknown): void {
-  if (head === VISIT) return void visitInTurn(cell)
-  if (head === EARLY_VISIT) return void visitEarly(cell)
-  if (head === START) return void startInTurn(cell)
-  if (head === interleaving.VISIT_INTERLEAVED) return void interleaving.visit(cell)
-  if (typeof head !== 'string' && head instanceof Slots) return void visitInSlot(cell, head)
+export function receiveQueued(cell: Cell, envelope: unknown, payload: unknown): void {
+  if (envelope === MAILBOX_RUN) return void runInTurn(cell)
+  if (envelope === EARLY_RUN) return void runEarly(cell)
+  if (envelope === START) return void startInTurn(cell)
+  if (envelope === interleaving.INTERLEAVED_RUN) return void interleaving.runNext(cell)
+  if (typeof envelope !== 'string' && envelope instanceof Slots) return void runInSlot(cell, envelope)
   cell.inRing--
   const waiting = cell.ownWaiting
-  if (cell.canHandle && waiting.deferred === null) cell.handle(head as Head, payload)
-  else if (cell.state === STOPPED) cell.undelivered('stopped', head as Head, payload)
-  else if (cell.interleavedNames?.has(nameOf(head as Head)) === true && interleaving.mayOvertake(cell, waiting))
-    interleaving.handle(cell, head as Head, payload)
+  if (cell.canHandle && waiting.deferred === null) cell.handle(envelope as Envelope, payload)
+  else if (cell.state === STOPPED) cell.undelivered('stopped', envelope as Envelope, payload)
+  else if (cell.interleavedNames?.has(nameOf(envelope as Envelope)) === true && interleaving.mayOvertake(cell, waiting))
+    interleaving.handle(cell, envelope as Envelope, payload)
   else {
     waiting.deferred ??= new Fifo()
-    waiting.deferred.push(head, payload)
-    if (typeof head !== 'string') noteSetupTrouble(cell, head as Origin)
+    waiting.deferred.push(envelope, payload)
+    if (typeof envelope !== 'string') noteSetupTrouble(cell, envelope as Origin)
     cell.dispatcher.putAside()
   }
   if (cell.inRing > 0) return
@@ -46,31 +45,31 @@ export function receiveQueued(cell: Cell, head: unknown, payload: unknown): void
   cell.schedule()
 }
 
-function visitInTurn(cell: Cell): void {
-  cell.ownWaiting.visitPosted = false
+function runInTurn(cell: Cell): void {
+  cell.ownWaiting.isRunPosted = false
   if (cell.actor.isUrgent === true) cell.dispatcher.urgent.delete(cell)
-  visit(cell)
+  runMailbox(cell)
 }
 
-function visitInSlot(cell: Cell, slots: Slots): void {
-  slots.use(() => (cell.canHandle ? visit(cell) : interleaving.visit(cell)))
+function runInSlot(cell: Cell, slots: Slots): void {
+  slots.use(() => (cell.canHandle ? runMailbox(cell) : interleaving.runNext(cell)))
 }
 
-/** The posted visit stays in the ring, and may find nothing. */
-function visitEarly(cell: Cell): void {
-  if (waitingIn(cell.ownWaiting) > 0) visit(cell)
+/** The posted run stays in the ring, and may find nothing. */
+function runEarly(cell: Cell): void {
+  if (waitingIn(cell.ownWaiting) > 0) runMailbox(cell)
   else cell.dispatcher.putAside()
 }
 
 /** Handles only the messages that are queued now, so that an actor that sends to itself cannot starve the others. */
-function visit(cell: Cell): void {
+function runMailbox(cell: Cell): void {
   const waiting = cell.ownWaiting
   if (!cell.canHandle) {
     cell.dispatcher.putAside()
     return void cell.schedule()
   }
   const { dispatcher } = cell
-  const most = waiting.slots === null ? dispatcher.beginVisit() : 1
+  const most = waiting.slots === null ? dispatcher.beginRun() : 1
   const queued = waitingIn(waiting)
   if (queued > 0) waiting.taken++
   // There is usually only one queue. Code that creates another one sets DISTURBED.
@@ -80,38 +79,38 @@ function visit(cell: Cell): void {
   for (let left = queued < most ? queued : most; left > 0; left--) {
     const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
     if (queue === null) break
-    const { head, payload } = queue
+    const { head: envelope, payload } = queue
     // Waiting offers get the free slot before the handler can send a message. An outlet first has to count this one.
     if (waiting.offers !== null && waiting.outlet === null) admitOffers(waiting, waiting.offers)
-    // A visit in a slot has one message, which must stay in the scope of that slot.
-    if (asyncContext.isChanged === false || waiting.slots !== null) cell.handle(head as Head, payload)
-    else handleIsolated(cell, head as Head, payload)
-    if (cell.mode !== QUEUED || (left > 1 && dispatcher.visitOver())) break
+    // A run in a slot has one message, which must stay in the scope of that slot.
+    if (asyncContext.isChanged === false || waiting.slots !== null) cell.handle(envelope as Envelope, payload)
+    else handleIsolated(cell, envelope as Envelope, payload)
+    if (cell.mode !== QUEUED || (left > 1 && dispatcher.isRunOver())) break
   }
   if (waiting.outlet !== null) outletChanged(cell)
   cell.schedule()
 }
 
-function handleIsolated(cell: Cell, head: Head, payload: unknown): void {
-  cell.dispatcher.taskContext.run(() => cell.handle(head, payload))
+function handleIsolated(cell: Cell, envelope: Envelope, payload: unknown): void {
+  cell.dispatcher.taskContext.run(() => cell.handle(envelope, payload))
 }
 
-/** Posts a visit if a queued message can be handled. If the queues are empty, the actor returns to DIRECT. */
-export function scheduleVisit(cell: Cell): void {
+/** Posts a run if a queued message can be handled. If the queues are empty, the actor returns to DIRECT. */
+export function scheduleRun(cell: Cell): void {
   const waiting = cell.ownWaiting
   if (!cell.canHandle) {
     if (cell.interleavedNames !== null) interleaving.schedule(cell, waiting, cell.interleavedNames)
     if (cell.state === RESTARTING) lifecycle.wanted(cell)
     return
   }
-  if (waiting.visitPosted) return
+  if (waiting.isRunPosted) return
   const queued = waitingIn(waiting)
   // A queue that has shrunk to a quarter of the length last reported is reported again when it grows again.
   while (waiting.highWater > HIGH_WATER && queued < waiting.highWater / 8) waiting.highWater /= 2
   if (queued > 0) {
     if (waiting.slots !== null) return void waiting.slots.request()
-    waiting.visitPosted = true
-    cell.dispatcher.postVisit(cell, VISIT, waiting.endsWithMarker ? queued - 1 : queued)
+    waiting.isRunPosted = true
+    cell.dispatcher.postRun(cell, MAILBOX_RUN, waiting.endsWithMarker ? queued - 1 : queued)
     if (queued === 1) waiting.endsWithMarker = false
     if (cell.actor.isUrgent === true) cell.dispatcher.urgent.add(cell)
     return
@@ -146,16 +145,16 @@ export function postStart(cell: Cell): void {
 function startInTurn(cell: Cell): void {
   cell.mode &= ~FRESH
   cell.dispatcher.beginStep()
-  if (cell.dispatcher.hasLanes === true && cell.inRing === 0 && cell.queued > 0) startAndVisit(cell, cell.ownWaiting)
+  if (cell.dispatcher.hasLanes === true && cell.inRing === 0 && cell.queued > 0) startAndRun(cell, cell.ownWaiting)
   else cell.setUp()
 }
 
 /** The first messages have waited as long as the start, so they do not pass through a lane again. */
-function startAndVisit(cell: Cell, waiting: Waiting): void {
-  waiting.visitPosted = true
+function startAndRun(cell: Cell, waiting: Waiting): void {
+  waiting.isRunPosted = true
   cell.setUp()
-  waiting.visitPosted = false
-  if (cell.inRing === 0 && waiting.slots === null && cell.dispatcher.resumeMessages()) visit(cell)
+  waiting.isRunPosted = false
+  if (cell.inRing === 0 && waiting.slots === null && cell.dispatcher.resumeMessages()) runMailbox(cell)
   else cell.schedule()
 }
 

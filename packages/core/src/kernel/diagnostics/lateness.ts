@@ -14,8 +14,8 @@ export function whyLateAt(cell: Cell): string | null {
   if (cell.isRestarting) return 'the actor is restarting; see the log for the failure'
   if (cell.waiting?.suspended === true) return 'the actor is suspended; call system.resume'
   const turn = cell.pendingOwn
-  if (turn?.head == null) return null
-  const pending = `its handler of ${describe(nameOf(turn.head))} has been pending for ${msSince(cell, turn.sinceMs)} ms`
+  if (turn?.envelope == null) return null
+  const pending = `its handler of ${describe(nameOf(turn.envelope))} has been pending for ${msSince(cell, turn.sinceMs)} ms`
   return `${pending}; ${CHECK_WHY_BUSY}`
 }
 
