@@ -10,9 +10,12 @@ export interface NodeBytes {
 interface NodeBytesClass {
   /** Returns memory that is not cleared. */
   allocUnsafeSlow(sizeBytes: number): Uint8Array<ArrayBuffer>
+  readonly prototype: Partial<NodeBytes>
 }
 
 const { Buffer: Bytes } = globalThis as { readonly Buffer?: NodeBytesClass }
+/** Node accepts any `Uint8Array` as the receiver of a Buffer's methods. */
+const utf8Slice = Bytes?.prototype.utf8Slice
 
 /** A piece of memory to write into. Bytes that were not written must not be read. */
 export class Block {
@@ -33,7 +36,7 @@ export class Block {
 
 /** The same as {@link textOf} for a part of `bytes`, and faster on Node. */
 export function textWithin(bytes: Uint8Array, start: number, end: number): string {
-  const text = isNodeBytes(bytes) ? bytes.utf8Slice(start, end) : null
+  const text = utf8Slice === undefined ? null : utf8Slice.call(bytes, start, end)
   return text === null || mayHideHalves(text) ? textOf(bytes.subarray(start, end)) : text
 }
 

@@ -1,4 +1,4 @@
-import { ownBytes, textWithin } from './block.ts'
+import { ownBytes } from './block.ts'
 import {
   arrayOf,
   BIG_TAG,
@@ -14,6 +14,8 @@ import {
 import { markedErrorOf } from './internal-errors.ts'
 import { cachedText, type KnownKey, keyChain, knownKey, MAX_CACHED } from './known-texts.ts'
 import { isMarked, valueOfMarked } from './marks.ts'
+import { MAX_SHAPE_KEYS, Shapes } from './shapes.ts'
+import { textAt } from './short-text.ts'
 import { isHashedNumber, MAX_BIGINT_BYTES, MAX_DEPTH, MAX_HASHED_NUMBERS, MAX_OBJECTS } from './well-formed.ts'
 
 /** Returned by {@link fastDecode} for a value that it does not decode. */
@@ -27,6 +29,8 @@ let isKnown = true
 let refs: RefForm | null = null
 /** Number of arrays, maps, byte strings and tags so far. */
 let objects = 0
+/** Sum of the lengths of the arrays so far. */
+let items = 0
 /** Whether the sender may be malicious, and the numbers in its sets and as keys of its maps so far. */
 let isStrange = false
 let hashedNumbers = 0
@@ -36,6 +40,20 @@ let begun = 0
 let kept: Uint8Array | null = null
 
 const numbers = new DataView(new ArrayBuffer(8))
+
+/** The shapes that have a compiled reader. */
+export const shapes: Shapes = new Shapes({
+  valueAt(from, depth) {
+    at = from
+    return isKnown ? read(depth) : undefined
+  },
+  position: () => at,
+  moveTo(to) {
+    at = to
+    if (to > end) leave()
+  },
+  readRest: (object, count, depth) => (isKnown ? readFields(object, count, depth) : undefined),
+})
 
 /**
  * Decodes the forms that Troupe writes, in one pass that also checks their limits.
@@ -57,6 +75,7 @@ export function fastDecode(
   isKnown = true
   refs = form
   objects = 0
+  items = 0
   isStrange = fromStranger
   hashedNumbers = 0
   begun = start
@@ -74,9 +93,15 @@ function leave(): undefined {
   isKnown = false
 }
 
+/** Small enough to be inlined into the loop over an array. */
 function read(depth: number): unknown {
   if (at >= end) return leave()
   const first = bytes[at++]!
+  if (first < 24) return first
+  return first < 27 ? readArgument(first) : readItem(first, depth)
+}
+
+function readItem(first: number, depth: number): unknown {
   const major = first >> 5
   if (major === 7) return readSimple(first)
   const info = first & 31
@@ -84,8 +109,6 @@ function read(depth: number): unknown {
   const value = info < 24 ? info : readArgument(info)
   if (info >= 24 && isMarked(first, value)) return readMarked(first, value, depth)
   switch (major) {
-    case 0:
-      return value
     case 1:
       return -1 - value
     case 2:
@@ -127,21 +150,31 @@ function readBytes(length: number): Uint8Array | undefined {
 
 function readArgument(info: number): number {
   if (info < 24) return info
-  const length = 1 << (info - 24)
+  const from = at
+  at = from + (1 << (info - 24))
   // A number cannot hold all values of 64 bits. The other codes are reserved, or have no length.
-  if (info > 26 || at + length > end) {
+  if (info > 26 || at > end) {
     isKnown = false
     return 0
   }
-  let value = 0
-  for (let i = 0; i < length; i++) value = value * 256 + bytes[at++]!
-  return value
+  const source = bytes
+  if (info === 24) return source[from]!
+  const high = (source[from]! << 8) | source[from + 1]!
+  return info === 25 ? high : high * 0x10000 + ((source[from + 2]! << 8) | source[from + 3]!)
 }
 
 function readInteger64(major: number): bigint | undefined {
   if (major > 1 || at + 8 > end) return leave()
-  for (let i = 0; i < 8; i++) numbers.setUint8(i, bytes[at++]!)
+  readEight()
   return major === 0 ? numbers.getBigUint64(0) : -1n - numbers.getBigUint64(0)
+}
+
+/** Copies 8 bytes into {@link numbers}. */
+function readEight(): void {
+  const source = bytes
+  const from = at
+  for (let i = 0; i < 8; i++) numbers.setUint8(i, source[from + i]!)
+  at = from + 8
 }
 
 /** @param depth of the tag's content */
@@ -231,18 +264,22 @@ function readSimple(first: number): unknown {
       return undefined
     case 0xfb:
       if (at + 8 > end) return leave()
-      for (let i = 0; i < 8; i++) numbers.setUint8(i, bytes[at++]!)
+      readEight()
       return numbers.getFloat64(0)
     default:
       return leave()
   }
 }
 
+/** A longer array grows with its items. */
+const MAX_RESERVED_ITEMS = 65_536
+
 function readArray(length: number, depth: number): unknown {
-  // Each item takes at least a byte, so this finds a wrong length before any memory is taken for it.
-  if (length > end - at || ++objects > MAX_OBJECTS) return leave()
-  // A long array grows with its items: each nested one may claim a large length at the cost of one head.
-  const array = length <= 64 ? new Array<unknown>(length) : []
+  // Each item takes at least a byte, so this finds wrong lengths before memory is taken for them, also those of nested arrays.
+  items += length
+  if (items > end - begun || ++objects > MAX_OBJECTS) return leave()
+  // Growing takes longer than reading small numbers.
+  const array = new Array<unknown>(Math.min(length, MAX_RESERVED_ITEMS))
   for (let i = 0; i < length; i++) {
     array[i] = read(depth + 1)
     if (!isKnown) return undefined
@@ -258,7 +295,12 @@ const chains: readonly KnownKey[] = Array.from({ length: 64 }, keyChain)
 
 function readObject(length: number, depth: number): unknown {
   if (2 * length > end - at || ++objects > MAX_OBJECTS) return leave()
-  const object: Record<string, unknown> = {}
+  const reader = length > 0 && length <= MAX_SHAPE_KEYS ? shapes.readerAt(bytes, at, length) : null
+  return reader === null ? readFields({}, length, depth) : reader(bytes, at, end, depth)
+}
+
+/** Reads `length` keys and values into `object`. */
+function readFields(object: Record<string, unknown>, length: number, depth: number): unknown {
   let previous = chains[((depth & 7) << 3) | (length & 7)]!
   for (let i = 0; i < length; i++) {
     const known = previous.next
@@ -291,10 +333,12 @@ function readObject(length: number, depth: number): unknown {
     object[key] = read(depth + 1)
     if (!isKnown) return undefined
   }
+  // A stranger must not decide what is compiled.
+  if (!isStrange && length <= MAX_SHAPE_KEYS) shapes.missed(object)
   return object
 }
 
-function isHere(expected: Uint8Array): boolean {
+function isHere(expected: readonly number[]): boolean {
   const from = bytes
   const start = at
   const { length } = expected
@@ -317,7 +361,7 @@ function readNewKey(): string | undefined {
   const length = readLength(3)
   if (length < 0) return undefined
   at += length
-  return textWithin(bytes, at - length, at)
+  return textAt(bytes, at - length, length)
 }
 
 function readKey(): string | undefined {
@@ -337,58 +381,5 @@ function readText(length: number): string | undefined {
   if (at + length > end) return leave()
   const start = at
   at += length
-  // Texts of a few letters are often the same words again.
-  if (length <= 8) {
-    const text = cachedText(bytes, start, length)
-    if (text !== null) return text
-  }
-  if (length >= 9 && length <= 16) {
-    const text = shortText(bytes, start, length)
-    if (text !== null) return text
-  }
-  return textWithin(bytes, start, start + length)
-}
-
-const { fromCharCode } = String
-
-/**
- * Decodes a text of 9 to 16 characters of ASCII in 22 to 32 ns, where the host takes 63. That is 6 % of the CPU time of the workload
- * `tell64`, whose messages have two such texts: `npm run bench -- remote --only=tell64`.
- *
- * @returns null for bytes beyond ASCII
- */
-function shortText(bytes: Uint8Array, at: number, length: number): string | null {
-  const a = bytes[at]!
-  const b = bytes[at + 1]!
-  const c = bytes[at + 2]!
-  const d = bytes[at + 3]!
-  const e = bytes[at + 4]!
-  const f = bytes[at + 5]!
-  const g = bytes[at + 6]!
-  const h = bytes[at + 7]!
-  const i = bytes[at + 8]!
-  const first = a | b | c | d | e | f | g | h | i
-  if (length === 9) return first > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i)
-  const j = bytes[at + 9]!
-  const to10 = first | j
-  if (length === 10) return to10 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j)
-  const k = bytes[at + 10]!
-  const to11 = to10 | k
-  if (length === 11) return to11 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k)
-  const l = bytes[at + 11]!
-  const to12 = to11 | l
-  if (length === 12) return to12 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k, l)
-  const m = bytes[at + 12]!
-  const to13 = to12 | m
-  if (length === 13) return to13 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k, l, m)
-  const n = bytes[at + 13]!
-  const to14 = to13 | n
-  if (length === 14) return to14 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k, l, m, n)
-  const o = bytes[at + 14]!
-  const to15 = to14 | o
-  if (length === 15) return to15 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o)
-  const p = bytes[at + 15]!
-  const to16 = to15 | p
-  if (length === 16) return to16 > 0x7f ? null : fromCharCode(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p)
-  return null
+  return textAt(bytes, start, length)
 }

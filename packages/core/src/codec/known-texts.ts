@@ -1,4 +1,4 @@
-import { textWithin } from './block.ts'
+import { textAt } from './short-text.ts'
 
 /** Longest key that is remembered, in bytes. Its head takes one byte. */
 const MAX_BYTES = 23
@@ -11,19 +11,20 @@ const MAX_MISSED = 4 * MAX_KEYS
 export class KnownKey {
   readonly text: string
   /** Head and letters, padded to whole words. */
-  readonly words: Int32Array
-  readonly bytes: Uint8Array
+  readonly words: number[] = []
+  /** Typed arrays would take ten times as long to create, which shows in objects that have data for keys. */
+  readonly bytes: number[]
   /** The key that came after it the last time: most objects are like the one before. */
   next: KnownKey | null = null
 
   constructor(text: string) {
     this.text = text
-    this.words = new Int32Array((text.length + 4) >> 2)
-    this.bytes = Uint8Array.from([0x60 | text.length, ...Array.from(text, (letter) => letter.charCodeAt(0))])
-    const padded = new Uint8Array(4 * this.words.length)
-    padded.set(this.bytes)
-    const view = new DataView(padded.buffer)
-    for (let i = 0; i < this.words.length; i++) this.words[i] = view.getInt32(4 * i)
+    const bytes = [0x60 | text.length]
+    for (let i = 0; i < text.length; i++) bytes.push(text.charCodeAt(i))
+    const byteAt = (i: number): number => (i < bytes.length ? bytes[i]! : 0)
+    for (let i = 0; i < bytes.length; i += 4)
+      this.words.push((byteAt(i) << 24) | (byteAt(i + 1) << 16) | (byteAt(i + 2) << 8) | byteAt(i + 3))
+    this.bytes = bytes
   }
 }
 
@@ -76,16 +77,8 @@ export function cachedText(bytes: Uint8Array, start: number, length: number): st
   const slot = (hash ^ (hash >>> 10)) & (SLOTS - 1)
   const known = texts[slot]!
   if (known.length === length && isText(known, bytes, start)) return known
-  const text = newText(bytes, start, length)
+  const text = textAt(bytes, start, length)
   texts[slot] = text
-  return text
-}
-
-function newText(bytes: Uint8Array, start: number, length: number): string {
-  // Longer concatenated strings are trees, which are slow to compare.
-  if (length > 12) return textWithin(bytes, start, start + length)
-  let text = ''
-  for (let i = 0; i < length; i++) text += String.fromCharCode(bytes[start + i]!)
   return text
 }
 
