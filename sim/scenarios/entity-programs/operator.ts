@@ -27,9 +27,12 @@ export class Operator {
   check(nodes: readonly SimulatedNode[]): void {
     const journal = this.#journal
     // An order gives up all failing work of a type, so it waits for the outages, and for the retry after each.
-    const isInOutage = (message: Message): boolean =>
-      recoveryOf(message) !== null && journal.clock.now() < recoveryOf(message)! + 2 * RETRY_MS
-    if (journal.messages.some((message) => isInOutage(message) && message.turns.length > 0)) return
+    // A message that waits behind the stuck one has no retry ahead of it.
+    const isInOutage = (message: Message): boolean => {
+      const retryMs = message.turns.length > 0 ? 2 * RETRY_MS : 0
+      return recoveryOf(message) !== null && journal.clock.now() < recoveryOf(message)! + retryMs
+    }
+    if (journal.messages.some(isInOutage)) return
     const stuck = journal.messages.find((message) => isStuck(message, journal.clock.now()))
     if (stuck === undefined || nodes.some(({ system }) => system.uid === this.#busyUid)) return
     const type = stuck.to.split('/')[0]!

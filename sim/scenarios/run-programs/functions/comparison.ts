@@ -16,6 +16,8 @@ const SETTLE_MS = 5_000
 /** A step that still runs at this many crashes is a suspect, and new steps wait while it proves itself: see docs/poison.md. */
 const SUSPECT_CRASHES = 3
 const PROOF_MS = 130_000
+/** At this many, the step blocks its run until an operator retries it. */
+const POISON_CRASHES = 5
 
 export function openScripted(node: SimulatedNode, system: ActorSystem, idleMs: number): void {
   const shared = node.outside(sharedOf)
@@ -51,7 +53,10 @@ export async function compareWithTwin(cluster: SimulatedCluster): Promise<void> 
     await world.boot(node!.name)
     await run().status(PATIENT)
     if (op === 'crash') crashes++
-    if (crashes >= SUSPECT_CRASHES && statements.some((one) => one.op === 'hang')) await world.sleep(PROOF_MS)
+    if (crashes < SUSPECT_CRASHES || !statements.some((one) => one.op === 'hang')) return
+    await world.sleep(PROOF_MS)
+    const { status, error } = (await run().status(PATIENT))!
+    if (crashes >= POISON_CRASHES && status === 'blocked' && /crash/.test(error?.message ?? '')) await run().retry()
   }
 
   async function perform(line: Line): Promise<void> {
