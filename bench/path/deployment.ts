@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { freePort } from '@troupe/test-tools/free-port'
 import type { Bundle } from '../bundle.ts'
 import { answerOf, start } from '../replication/processes.ts'
+import type { Calls, Counts } from './counts.ts'
 import type { Command, Load, Program } from './process-main.ts'
 
 /** Moleculer is installed apart from the peers of `workflows`, because npm refuses it beside their version of ioredis. */
@@ -51,6 +52,16 @@ export class Deployment {
     return { count, cpuUs: ((await this.#cpuUs()) - beforeUs) / count, perSecond }
   }
 
+  /** Runs a load, and divides the counts of each role by the requests. @returns figures such as `messages in nodes` */
+  async count(what: 'counts' | 'calls', load: Load, forMs: number): Promise<Record<string, number>> {
+    const before = await this.#counted(what)
+    const { count } = await ask<{ count: number }>(this.#caller, { run: load, forMs })
+    const after = await this.#counted(what)
+    // The counts of calls start again each time.
+    const grown = (name: string): number => after.get(name)! - (what === 'calls' ? 0 : before.get(name)!)
+    return Object.fromEntries(after.keys().map((name) => [name, grown(name) / count]))
+  }
+
   /** Lets the processes exit by themselves, so that a profiler can write its results. */
   async stop(): Promise<void> {
     const running = [...this.#processes.values()].filter(({ connected }) => connected)
@@ -60,6 +71,16 @@ export class Deployment {
 
   get #caller(): ChildProcess {
     return [...this.#processes.values()].at(-1)!
+  }
+
+  async #counted(what: 'counts' | 'calls'): Promise<Map<string, number>> {
+    const sums = new Map<string, number>()
+    for (const [role, child] of this.#processes) {
+      const part = role === 'caller' ? 'caller' : role.startsWith('node') ? 'nodes' : 'replicas'
+      for (const [figure, count] of Object.entries(await ask<Counts | Calls>(child, what)))
+        for (const name of [figure, `${figure} in ${part}`]) sums.set(name, (sums.get(name) ?? 0) + count)
+    }
+    return sums
   }
 
   async #cpuUs(): Promise<number> {

@@ -16,11 +16,11 @@ import { costlyReads } from './costly-reads.ts'
 import { Deployment, FOLDER, type Sample } from './deployment.ts'
 import type { Load, Program } from './process-main.ts'
 
-const PEERS = ['moleculer', 'grpc'] as const
+const PEERS = ['moleculer', 'floor', 'grpc'] as const
 /** Further ways to run Troupe. */
-const SETUPS = ['actor', 'backups', 'colocated'] as const
+const SETUPS = ['actor', 'backups', 'awaiting', 'awaitingBackups', 'colocated'] as const
 /** The version of the figures in the manual. */
-const MOLECULER = { moleculer: '0.14.36' }
+const MOLECULER = { moleculer: '0.15.2' }
 const ROUND_MS = 500
 
 const LOADS: Readonly<Record<string, Load>> = {
@@ -34,7 +34,9 @@ const LOADS: Readonly<Record<string, Load>> = {
   read1dates: { request: 'read', hasDates: true, inFlight: 1 },
 }
 
-const ROWS = [...Object.keys(LOADS), 'costly']
+const ROWS = [...Object.keys(LOADS), 'costly', 'counts']
+/** The loads of the row `counts`. */
+const COUNTED = ['write64', 'read64', 'write1', 'read1']
 
 const HOPS: Readonly<Record<string, { readonly roles: readonly string[]; readonly load: Load }>> = {
   date: { roles: ['echo', 'caller'], load: LOADS.read64dates! },
@@ -52,13 +54,15 @@ interface Column {
 
 export const path: Bench = {
   name: 'path',
-  about: 'orders through a cache, a balancer, two nodes, a primary and two backups, beside Moleculer and gRPC-js',
+  about:
+    'orders through a cache, a balancer, two nodes, a primary and two backups, beside Moleculer, gRPC-js and the floor',
   rounds: 5,
   extra: { only: listOf(ROWS), setups: listOf([...SETUPS, 'none']), peers: listOf([...PEERS, 'none']), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
     const rows = chosen(ROWS, options.extra.only)
-    const loads = rows.filter((row) => row !== 'costly')
-    const measured = loads.length > 0 ? await measurePath(loads, options) : {}
+    const loads = rows.filter((row) => row in LOADS)
+    const counted = rows.includes('counts') ? COUNTED : []
+    const measured = loads.length + counted.length > 0 ? await measurePath(loads, counted, options) : {}
     const simulated = rows.includes('costly') ? await costlyReads(options.quick) : {}
     return samplesReport({ ...measured, ...simulated })
   },
@@ -83,7 +87,7 @@ export const hops: Bench = {
   },
 }
 
-async function measurePath(rows: readonly string[], options: RunOptions): Promise<Samples> {
+async function measurePath(rows: readonly string[], counted: readonly string[], options: RunOptions): Promise<Samples> {
   const peers = chosen(PEERS, options.extra.peers)
   const problem = peers.includes('moleculer') ? install(MOLECULER, FOLDER) : null
   if (problem !== null) throw new Error(`Moleculer ${problem}; leave it out with --peers=grpc`)
@@ -98,8 +102,23 @@ async function measurePath(rows: readonly string[], options: RunOptions): Promis
       filled = load
       Object.assign(samples, await compare(row, load, columns, options))
     }
+    if (counted.length > 0) for (const column of columns) Object.assign(samples, await count(counted, column, options))
   })
   return samples
+}
+
+/** Counts for each request. The calls come last, because counting them switches the optimizer off. */
+async function count(rows: readonly string[], { name, deployment }: Column, { quick }: RunOptions): Promise<Samples> {
+  const samples: Record<string, number[]> = {}
+  await deployment.fill(LOADS.write64!)
+  for (const what of ['counts', 'calls'] as const)
+    for (const row of rows) {
+      const load = LOADS[row]!
+      if (what === 'counts' && load.inFlight > 1 && !quick) await deployment.warmUp(load)
+      for (const [figure, value] of Object.entries(await deployment.count(what, load, quick ? 50 : ROUND_MS)))
+        if (value > 0) samples[`${row}, ${name}: ${figure}`] = [value]
+    }
+  return Object.fromEntries(Object.entries(samples).sort(([a], [b]) => a.localeCompare(b)))
 }
 
 /** Runs `use` while Troupe, the other programs and the commit of `--before` are up. */

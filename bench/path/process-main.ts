@@ -1,6 +1,7 @@
-/** One process of the benches `path` and `hops`: `PROGRAM ROLE PORTS PEERS_FOLDER`. It runs loads, and reports its CPU time. */
+/** One process of the benches `path` and `hops`: `PROGRAM ROLE PORTS PEERS_FOLDER`. It runs loads, and reports what they cost. */
 import { closedLoop } from '../types/loads.ts'
 import { ORDERS, type Order, orderOf, type Start } from './contestant.ts'
+import { calls, counts } from './counts.ts'
 import type { Setup } from './troupe.ts'
 
 export interface Load {
@@ -10,14 +11,18 @@ export interface Load {
 }
 
 /** `fill` writes each order once. */
-export type Command = 'cpu' | { readonly fill: Load } | { readonly run: Load; readonly forMs: number }
+export type Command =
+  'cpu' | 'counts' | 'calls' | { readonly fill: Load } | { readonly run: Load; readonly forMs: number }
 export type Program = keyof typeof PROGRAMS
 
 const PROGRAMS = {
   troupe: () => troupe('troupe'),
   actor: () => troupe('actor'),
   backups: () => troupe('backups'),
+  awaiting: () => troupe('awaiting'),
+  awaitingBackups: () => troupe('awaitingBackups'),
   colocated: () => troupe('colocated'),
+  floor: () => import('./floor.ts'),
   moleculer: () => import('./moleculer.ts'),
   grpc: () => import('./grpc.ts'),
   hops: () => import('./hops.ts'),
@@ -42,6 +47,8 @@ async function obey(command: Command): Promise<number | object> {
     const { user, system } = process.cpuUsage()
     return user + system
   }
+  if (command === 'counts') return counts()
+  if (command === 'calls') return calls()
   if ('run' in command) return closedLoop(() => send(command.run), command.run.inFlight, command.forMs)
   for (let n = 0; n < ORDERS; n += 50)
     await Promise.all(Array.from({ length: 50 }, () => send({ ...command.fill, request: 'write' })))

@@ -1,5 +1,5 @@
 import { type ActorSystem, actor, createSystem, protocol, type Ref } from '@troupe/core'
-import { balancer, node, RoundRobin } from '@troupe/strategies/balancing'
+import { balancer, node, pool, RoundRobin } from '@troupe/strategies/balancing'
 import { cache, Lru, MemoryStore } from '@troupe/strategies/caching'
 import { PrimaryBackup, query, replicaGroup, replicated } from '@troupe/strategies/replication'
 import { webSocketTransport } from '@troupe/transport-ws'
@@ -13,6 +13,7 @@ import {
   type Start,
   TIMEOUT_MS,
 } from './contestant.ts'
+import { systems } from './counts.ts'
 
 interface Orders {
   write: (order: Order) => void
@@ -20,28 +21,39 @@ interface Orders {
 }
 
 const APART: readonly string[] = ['backup1', 'backup2', 'primary']
-const TWO_NODES: readonly string[] = ['node-1', 'node-2']
+const USUAL = { isActor: true, readsBackups: false, awaits: false, replicas: APART, nodes: ['node-1', 'node-2'] }
+/** As many as requests can be in a node. */
+const WORKERS = 64
 
 /** The ways to run Troupe. `replicas` are the roles among which the group elects its primary. */
 const SETUPS = {
-  troupe: { isActor: false, readsBackups: false, replicas: APART, nodes: TWO_NODES },
-  actor: { isActor: true, readsBackups: false, replicas: APART, nodes: TWO_NODES },
-  backups: { isActor: true, readsBackups: true, replicas: APART, nodes: TWO_NODES },
-  colocated: { isActor: true, readsBackups: true, replicas: COLOCATED, nodes: COLOCATED },
-} as const
+  troupe: { ...USUAL, isActor: false },
+  actor: USUAL,
+  backups: { ...USUAL, readsBackups: true },
+  awaiting: { ...USUAL, awaits: true },
+  awaitingBackups: { ...USUAL, awaits: true, readsBackups: true },
+  colocated: { ...USUAL, readsBackups: true, replicas: COLOCATED, nodes: COLOCATED },
+}
 
-export type Setup = keyof typeof SETUPS
+export type Setup = 'troupe' | 'actor' | 'backups' | 'awaiting' | 'awaitingBackups' | 'colocated'
 
 export function startOf(setup: Setup): Start {
-  const { replicas, nodes } = SETUPS[setup]
+  const { awaits, replicas, nodes } = SETUPS[setup]
   return async (role, ports) => {
     if (role === 'caller') return caller(ports, nodes)
     const system = await systemOf(role, ports, replicas)
     const group = groupOn(system, setup)
     if (!nodes.includes(role)) return {}
     const Orders = protocol<Orders>(role)
-    const orders = actor(Orders, (ctx) => ({ write: () => ctx.forward(group), query: () => ctx.forward(group) }))
-    system.register(Orders, system.spawn(node(orders)))
+    const forwarder = actor(Orders, (ctx) => ({ write: () => ctx.forward(group), query: () => ctx.forward(group) }))
+    const worker = actor(Orders, () => ({
+      write: async (order) => await group.ask('write', order),
+      query: async (id) => await group.ask('query', id),
+    }))
+    system.register(
+      Orders,
+      system.spawn(node(awaits ? pool(worker, { size: WORKERS, strategy: new RoundRobin() }) : forwarder)),
+    )
     return {}
   }
 }
@@ -58,10 +70,12 @@ function groupOn(system: ActorSystem, setup: Setup): Ref<Orders> {
 }
 
 /** Starts the node of a role, which connects to those of `others`. */
-export function systemOf(name: string, ports: Ports, others: readonly string[]): Promise<ActorSystem> {
+export async function systemOf(name: string, ports: Ports, others: readonly string[]): Promise<ActorSystem> {
   const transport = webSocketTransport({ host: HOST, port: ports[name]! })
   const seeds = others.map((other) => `ws://${HOST}:${ports[other]}`)
-  return createSystem({ name, transport, seeds, askTimeoutMs: TIMEOUT_MS, log: false })
+  const system = await createSystem({ name, transport, seeds, askTimeoutMs: TIMEOUT_MS, log: false })
+  systems.push(system)
+  return system
 }
 
 async function caller(ports: Ports, names: readonly string[]): Promise<Requests> {
