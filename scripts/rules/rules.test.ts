@@ -232,6 +232,22 @@ test('a map is reported for an unknown name, a missing folder or file, and an im
   )
 })
 
+test('the kernel and the system may not import the network, not even its types', (t) => {
+  const problems = (folder: string): number =>
+    cycles([sample(`packages/core/src/${folder}/a.ts`, `import type { A } from '../network/a.ts'`)]).length
+
+  t.deepEqual(['host', 'kernel', 'codec', 'system', 'cluster'].map(problems), [1, 1, 1, 1, 0])
+})
+
+test('a cell calls overload control only through its gate', (t) => {
+  const cells = sources.filter(({ path }) => /^packages\/core\/src\/kernel\/(cell|ask)\/[\w-]+\.ts$/.test(path))
+  const called = cells
+    .flatMap(({ imports }) => imports)
+    .filter(({ specifier, isType }) => !isType && specifier.includes('/overload/'))
+
+  t.deepEqual(new Set(called.map(({ specifier }) => specifier)), new Set(['../overload/gate.ts']))
+})
+
 const sibling = sample('packages/core/src/a.ts', `import { x } from '@troupe/strategies'`)
 const node = sample('packages/strategies/src/a.ts', `import { x } from 'node:fs'`)
 const inner = sample('packages/strategies/src/b.ts', `import { x } from '@troupe/core/testing'`)

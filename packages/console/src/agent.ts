@@ -14,6 +14,7 @@ import {
   protocol,
 } from '@troupe/core'
 import { textsOf } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf, type KeyedActor, within } from '@troupe/core/internal/operations'
 import type { QueueOverview, RunTrouble } from '@troupe/workflows/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
@@ -98,7 +99,7 @@ export class NodeAgent {
     const known = partsOf(system)
     const parts = await Promise.all(known.map((part) => this.#read(part, partMs)))
     const nodes = system.peers.filter(({ role }) => role !== 'client')
-    const onDemand = internalsOf(system).hasMemberTable
+    const onDemand = networkOf(system).hasMemberTable
       ? system.members.filter(({ uid, state, reachable }) => uid !== system.uid && state !== 'down' && reachable)
       : []
     return {
@@ -110,7 +111,7 @@ export class NodeAgent {
       members: system.members.map(({ uid, name, state, reachable }) => ({ uid, name, state, isReachable: reachable })),
       peers: [...new Set([...nodes, ...onDemand].map(({ uid }) => uid))],
       detours: nodes.flatMap(({ uid, via }) => (via === undefined ? [] : { uid, via })),
-      certificateRefusals: internalsOf(system).certificateRefusals,
+      certificateRefusals: networkOf(system).certificateRefusals,
       overloads: internalsOf(system).overload.refusals.filter(({ lasting }) => lasting !== null),
       parts: parts.flat(),
       silentParts: known.filter((_, i) => parts[i]!.length === 0).map(({ kind, name }) => `${kind} ${name}`),

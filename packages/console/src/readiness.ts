@@ -1,8 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
+import { networkOf } from '@troupe/core/internal/network'
 import {
   type CheckResult,
   explainedReadinessOf,
-  internalsOf,
   type ReadinessCheck,
   readinessOf,
 } from '@troupe/core/internal/operations'
@@ -17,7 +17,7 @@ export function checkReadiness(
   checks: Readonly<Record<string, ReadinessCheck>>,
 ): Promise<readonly CheckResult[]> {
   // A refusal only explains a failed check: the bad certificate of one node must not take the others out of service.
-  const refusal = causesOf('this node', internalsOf(system).certificateRefusals).join('; ')
+  const refusal = causesOf('this node', networkOf(system).certificateRefusals).join('; ')
   if (refusal === '') return readinessOf(system, checks)
   return explainedReadinessOf(system, checks, (reason, kind, view) => {
     if (kind === 'member') return `${reason}; ${refusal}`

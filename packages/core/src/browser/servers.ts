@@ -9,9 +9,9 @@ import {
   mayRetry,
   TOKEN_MS,
 } from '../network/handshake/retry.ts'
-import type { Peer } from '../network/peers/peer.ts'
 import { DialError, RefusedError } from '../network/transport/link-errors.ts'
 import type { Transport } from '../network/transport/transport.ts'
+import type { Peer } from '../system/peers.ts'
 import { type Answer, introduce, type Prover } from './greeting.ts'
 import type { Page } from './page.ts'
 import { goneRef, PageRef } from './ref.ts'

@@ -1,4 +1,4 @@
-import { SharedPayload } from '../codec/encoded.ts'
+import { encodePayload, SharedPayload } from '../codec/encoded.ts'
 import { InvalidOptionError } from '../host/errors.ts'
 import { actor } from '../kernel/actor/actor.ts'
 import type { Actor, Context } from '../kernel/actor/context.ts'
@@ -6,11 +6,11 @@ import { idOf, type NameAccepting, type Protocol, protocol } from '../kernel/act
 import { ActorRef, type AnyRef, type Ref } from '../kernel/actor/ref.ts'
 import type { Terminated } from '../kernel/actor/watcher.ts'
 import { alwaysRestart } from '../kernel/supervision/strategies.ts'
-import { encodePayload } from '../network/wire/envelopes.ts'
+import { networkOf } from '../network/network.ts'
 import type { ActorSystem, Extension } from '../system/actor-system.ts'
 import { checkSystem } from '../system/awaited.ts'
 import { extension } from '../system/extensions.ts'
-import { localOf } from '../system/internals.ts'
+import { internalsOf } from '../system/internals.ts'
 import { reachableServices } from './reachable-services.ts'
 
 /** A subject that publishers and subscribers share, with the type of its values. */
@@ -90,7 +90,7 @@ class NodeTopics implements Topics {
       args: this.#subscriptions,
       supervise: alwaysRestart,
     })
-    if (localOf(system).hasMemberTable) system.onStop('actors-stopped', 'topics', () => this.#dropWaiting())
+    if (networkOf(system).hasMemberTable) system.onStop('actors-stopped', 'topics', () => this.#dropWaiting())
   }
 
   publish<T>(topic: Topic<T>, value: T): number {
@@ -128,7 +128,7 @@ class NodeTopics implements Topics {
 
   /** Keeps a value for the other nodes while their subscribers are unknown. @returns false if they are known */
   #defer(topic: string, value: unknown): boolean {
-    const system = localOf(this.#system)
+    const system = internalsOf(this.#system)
     const { table } = system.registry
     if (table === null) return false
     const values = this.#waiting.get(topic) ?? []
@@ -149,7 +149,7 @@ class NodeTopics implements Topics {
   #dropWaiting(): void {
     for (const [topic, values] of this.#waiting)
       for (const value of values.splice(0))
-        localOf(this.#system).undelivered('stopped', `topic ${topic}`, 'deliver', value, null)
+        internalsOf(this.#system).undelivered('stopped', `topic ${topic}`, 'deliver', value, null)
   }
 
   #isHere(ref: AnyRef): boolean {

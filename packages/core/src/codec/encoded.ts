@@ -100,6 +100,27 @@ export function sharedBy(payload: unknown): SharedPayload | null {
 }
 
 /** Encodes a shared payload, unless that has been done. @returns null for a payload with one receiver */
-export function encodedOnce(cbor: Cbor, payload: unknown, message: string, note: NoteRef | null): Encoded | null {
+function encodedOnce(cbor: Cbor, payload: unknown, message: string, note: NoteRef | null): Encoded | null {
   return shared !== null && shared.payload === payload ? shared.encoded(cbor, message, note) : null
+}
+
+/**
+ * @param note called for each ref in the payload
+ * @param maxBytes the largest message that the receiver accepts
+ * @throws {NotSerializableError | FrameTooLargeError}
+ */
+export function encodePayload(
+  cbor: Cbor,
+  payload: unknown,
+  name: string,
+  note: NoteRef | null = null,
+  maxBytes: number = MAX_MESSAGE_BYTES,
+): Encoded {
+  const encoded =
+    encodedOnce(cbor, payload, name, note) ??
+    (note === null ? cbor.encodePart(payload, name, maxBytes) : cbor.encodePartNoting(payload, name, note, maxBytes))
+  // A character takes at most 3 bytes.
+  const sizeBytes = encoded.end - encoded.start + 3 * name.length
+  if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
+  return encoded
 }

@@ -15,18 +15,19 @@ export { checksum, mixed } from '../network/wire/seal.ts'
 
 export { clientUid } from '../network/handshake/proofs.ts'
 export { RemoteReply } from '../network/inbound/answers.ts'
+export { networkOf } from '../network/network.ts'
 export type { Association } from '../network/peers/association.ts'
 export { carriedMsOf, hasRoomFor, lagOf, overdueMs, patiently, tellAhead, withLag } from '../network/peers/patience.ts'
-export { firstUidOf } from '../network/peers/peer.ts'
 export { isNodeDown, RemoteRef, whenSilent } from '../network/peers/remote-ref.ts'
 export { CertificateError, type CertificateRefusal } from '../network/transport/certificate-refusals.ts'
 export { NotListeningError, OpenListenerError, RefusedError } from '../network/transport/link-errors.ts'
 export { sparingUnused } from '../network/transport/unused-connections.ts'
 export { wrapEmit } from '../network/transport/wrap-emit.ts'
+export { firstUidOf } from '../system/peers.ts'
 
 // Clients
 
-export { AccessError, type Call, type Relay } from '../network/clients/access.ts'
+export { type Access, AccessError, type Call, type Relay } from '../network/clients/access.ts'
 export {
   type Facade,
   type FacadeRequest,

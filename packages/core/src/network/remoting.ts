@@ -1,11 +1,14 @@
 import type { Cbor, RefParts } from '../codec/cbor.ts'
 import { SystemStoppedError } from '../host/errors.ts'
 import type { AnyRef, Ref } from '../kernel/actor/ref.ts'
-import { isRevoked, type Revoked } from './clients/admission.ts'
-import type { RateLimits } from './clients/rate-limit.ts'
+import type { Revoked } from '../kernel/ask/caller.ts'
+import type { LocalSystem } from '../system/local-system.ts'
+import { firstUidOf, type Peer, type PeerEvent, type RemoteStats } from '../system/peers.ts'
+import { isRevoked } from './clients/admission.ts'
+import type { Clients } from './clients/clients.ts'
 import type { Session } from './clients/session.ts'
 import { RevokedClients } from './clients/sign-in.ts'
-import type { RemotingContext, RemotingHost, RemotingSettings } from './context.ts'
+import type { RemotingContext, RemotingSettings } from './context.ts'
 import { Tunnels } from './detours/tunnels.ts'
 import { Acceptor } from './handshake/accept.ts'
 import { Connection } from './handshake/connection.ts'
@@ -18,7 +21,7 @@ import { OpenFrames } from './outbound/next-frame.ts'
 import { WaitGraph } from './outbound/wait-graph.ts'
 import { type Association, ClientMemory } from './peers/association.ts'
 import { linkTrouble } from './peers/link-trouble.ts'
-import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
+import { Traffic } from './peers/peer.ts'
 import { RemoteRef } from './peers/remote-ref.ts'
 import { PeerRuns } from './peers/runs.ts'
 import { NOBODY } from './peers/scope.ts'
@@ -31,7 +34,8 @@ import { clientLimits, type WireLimits } from './wire/dialect.ts'
  * reach each other through it.
  */
 export class Remoting implements RemotingContext {
-  readonly node: RemotingHost
+  readonly node: LocalSystem
+  readonly clients: Clients
   readonly cbor: Cbor
   readonly settings: RemotingSettings
   readonly emit: (event: PeerEvent) => void
@@ -46,8 +50,6 @@ export class Remoting implements RemotingContext {
   readonly clientLimits: WireLimits
   readonly clientMemory: ClientMemory
   readonly clientLoad: ClientLoad
-  /** Null without a rate limit. */
-  readonly rates: RateLimits | null
   /** Whether clients have a `Session`. */
   readonly screensClients: boolean
   /** The sessions that have a caller. A client that has said goodbye stays here until its connection ends, because it may still tell. */
@@ -60,8 +62,15 @@ export class Remoting implements RemotingContext {
   readonly #connecting = new Set<Connecting>()
   readonly #tableMembers = new WeakSet<Peer>()
 
-  constructor(node: RemotingHost, transport: Transport, settings: RemotingSettings, emit: (event: PeerEvent) => void) {
+  constructor(
+    node: LocalSystem,
+    clients: Clients,
+    transport: Transport,
+    settings: RemotingSettings,
+    emit: (event: PeerEvent) => void,
+  ) {
     this.node = node
+    this.clients = clients
     this.cbor = node.cbor
     this.settings = settings
     this.emit = emit
@@ -71,8 +80,7 @@ export class Remoting implements RemotingContext {
     this.clientLimits = clientLimits(settings.dialect, settings.clientMessageBytes)
     this.clientMemory = new ClientMemory(settings.clientMemoryBytes, this.traffic)
     this.clientLoad = new ClientLoad(settings.clientMemoryBytes)
-    this.rates = node.rates
-    this.screensClients = this.rates !== null || node.access.isRestricted
+    this.screensClients = clients.rates !== null || clients.access.isRestricted
     this.#transport = transport
     this.#acceptor = new Acceptor(this)
     this.#seeds = new Seeds(this)
@@ -272,7 +280,7 @@ function needsFinishing({ link, sender, isConnecting }: Association): boolean {
  * Sends the waiting messages to a peer before this node stops. Resolves when the peer has them, its link is lost, or the time is over.
  * It is over after `stopTimeoutMs` without progress.
  */
-async function finishSending(association: Association, node: RemotingHost): Promise<void> {
+async function finishSending(association: Association, node: LocalSystem): Promise<void> {
   const { timers, stopTimeoutMs } = node
   const { sender } = association
   const endMs = timers.nowMs() + FINISH_FACTOR * stopTimeoutMs

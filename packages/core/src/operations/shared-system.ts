@@ -1,7 +1,9 @@
 /** One node for all runs of a module, because development servers run a module again, and may run it several times at once. */
+
 import { InvalidOptionError } from '../host/errors.ts'
 import { checkOptions, is } from '../host/options.ts'
 import { type Exposure, rulesOf } from '../network/clients/exposure.ts'
+import { networkOf } from '../network/network.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import { mustBeAwaited } from '../system/awaited.ts'
 import { LocalSystem } from '../system/local-system.ts'
@@ -64,7 +66,7 @@ async function findOrStart(
   for (let known = systems.get(key); known !== undefined; known = systems.get(key)) {
     const system = await known
     if (!system.stopped) {
-      if (sharingOf(system, key).reload) applyRules(system as LocalSystem, rules)
+      if (sharingOf(system, key).reload) applyRules(system, rules)
       return system
     }
     if (systems.get(key) === known) systems.delete(key)
@@ -96,12 +98,13 @@ async function startShared(
 
 type ExposeRules = ReturnType<typeof rulesOf>
 
-function applyRules(system: LocalSystem, rules: ExposeRules | undefined): void {
+function applyRules(system: ActorSystem, rules: ExposeRules | undefined): void {
   if (rules === undefined) return
+  const { access, requests } = networkOf(system).clients
   // A node without `admit` decides at its start whether it checks the messages of clients at all.
-  if (system.requests === null)
+  if (requests === null)
     throw new InvalidOptionError('sharedSystem', 'expose', 'used for a node with the option "admit"', system.name)
-  system.access.replace(rules)
+  access.replace(rules)
 }
 
 function isExposeList(value: unknown): string | null {

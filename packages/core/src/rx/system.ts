@@ -13,9 +13,9 @@ import type { ClientSystem } from '../browser/create-system.ts'
 import { toError } from '../host/errors.ts'
 import type { Cancellable } from '../host/runtime.ts'
 import type { Logger } from '../kernel/actor/logger.ts'
-import type { Peer } from '../network/peers/peer.ts'
 import { checkSystem } from '../system/awaited.ts'
 import type { SystemEvent } from '../system/events.ts'
+import type { Peer } from '../system/peers.ts'
 
 /**
  * The events of a system from the subscription on. Listeners run at once, in the turn of the event, so keep them short.

@@ -15,9 +15,8 @@ import type { Cell } from '../kernel/cell/cell.ts'
 import { type LocalRef, SELF_ASK } from '../kernel/cell/local-ref.ts'
 import { type Passivated, StandIn } from '../kernel/cell/stand-in.ts'
 import { TracedEnvelope } from '../kernel/diagnostics/tracing.ts'
-import type { Access } from '../network/clients/access.ts'
 import type { ActorSystem } from './actor-system.ts'
-import { localOf } from './internals.ts'
+import { internalsOf } from './internals.ts'
 import type { LocalSystem } from './local-system.ts'
 
 /**
@@ -31,7 +30,7 @@ export class Carrier {
   readonly storedCodec: DataCodec
 
   constructor(system: ActorSystem) {
-    this.#system = localOf(system)
+    this.#system = internalsOf(system)
     this.storedCodec = new DataCodec((parts) => {
       const ref = this.clusterRefs.find(parts)
       if (ref !== null) return ref
@@ -43,10 +42,6 @@ export class Carrier {
 
   get clusterRefs(): ClusterRefs {
     return this.#system.clusterRefs
-  }
-
-  get access(): Access {
-    return this.#system.access
   }
 
   get unawaited(): UnawaitedAsks {

@@ -1,7 +1,7 @@
 import type { DeadLetter } from '../kernel/actor/dead-letter.ts'
 import type { CellEvent } from '../kernel/cell/cell-host.ts'
-import type { PeerEvent } from '../network/peers/peer.ts'
 import type { MemberEvent } from './members.ts'
+import type { PeerEvent } from './peers.ts'
 import type { StopTaskFailed } from './stop-phases.ts'
 
 /** An event of a system, for logs, metrics, tests and dashboards. */

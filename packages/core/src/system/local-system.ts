@@ -14,6 +14,7 @@ import { idOf, type Protocol } from '../kernel/actor/protocol.ts'
 import { ActorRef, type AnyRef, type Ref } from '../kernel/actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../kernel/actor/spawn-options.ts'
 import { clockOf, UnawaitedAsks } from '../kernel/ask/answer.ts'
+import type { Revoked } from '../kernel/ask/caller.ts'
 import type { Origin } from '../kernel/ask/origin.ts'
 import { Cell } from '../kernel/cell/cell.ts'
 import type { CellEvent, CellHost, LocalTarget, MessageHooks } from '../kernel/cell/cell-host.ts'
@@ -31,36 +32,25 @@ import type { Task } from '../kernel/overload/lane.ts'
 import { Overload } from '../kernel/overload/overload.ts'
 import { alwaysResume } from '../kernel/supervision/strategies.ts'
 import type { Supervision } from '../kernel/supervision/supervision.ts'
-import { Access } from '../network/clients/access.ts'
-import type { Admit, Revoked } from '../network/clients/admission.ts'
-import type { Rules } from '../network/clients/exposure.ts'
-import { HiddenErrors } from '../network/clients/hidden-errors.ts'
-import { type ClientRate, type RateLimits, rateLimits } from '../network/clients/rate-limit.ts'
-import { RequestAdmission, type RequestSettings } from '../network/clients/requests.ts'
-import { aliasesBy, clientUid, digestOfSecret } from '../network/handshake/proofs.ts'
-import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../network/peers/peer.ts'
-import type { CertificateRefusal } from '../network/transport/certificate-refusals.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
 import { Backlogs } from './backlogs.ts'
 import type { SystemEvents } from './events.ts'
 import { Extensions } from './extensions.ts'
 import { type ActorSnapshot, type Inspection, type InspectOptions, Inspector, type StateLimits } from './inspector.ts'
-import type { Census, Member } from './members.ts'
+import type { Member } from './members.ts'
 import { type HookSettings, systemHooks } from './message-hooks.ts'
+import { NO_NETWORK, type Outside } from './outside.ts'
+import { firstUidOf, type Peer, type PeerEvent, returnedUid } from './peers.ts'
 import { quiescence } from './quiescence.ts'
 import { type ReadyOptions, ready } from './ready.ts'
-import { Receptionist, type Surroundings } from './receptionist.ts'
-import { RECEPTIONIST_NAME, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
+import { Receptionist } from './receptionist.ts'
 import { Reports, type SystemStats } from './reports.ts'
-import { Revocations } from './revocations.ts'
 import { Shutdown } from './shutdown.ts'
 import { type StopPhase, StopPhases } from './stop-phases.ts'
 
-/** The checked options of `createSystem` that a system needs, with or without a transport. */
-interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
-  readonly cluster: string
+/** The checked options of `createSystem` that a system needs without a network. */
+interface SystemSettings extends HookSettings {
   readonly name: string
-  readonly role: 'node' | 'client'
   readonly runtime: Runtime
   readonly log?: LogSink | FieldLogger | boolean
   readonly supervise: Supervision
@@ -72,47 +62,13 @@ interface SystemSettings extends HookSettings, Omit<RequestSettings, 'admit'> {
   readonly stopTimeoutMs: number
   readonly stopPhaseTimeoutMs: number
   readonly exitWhenDown: boolean
-  readonly seeds: readonly string[]
-  /** Null unless the seeds are looked up. */
-  readonly discovery: object | null
-  readonly exposeRules: ReadonlyMap<string, Rules | null>
-  readonly admit?: Admit
-  readonly clientRate: ClientRate | false
-  readonly clientErrors: 'replied' | 'all'
 }
 
-/** The connections of a node, and its membership. */
-interface Remote {
-  readonly peers: readonly Peer[]
-  readonly members: readonly Member[]
-  /** Whether the node `uid` is connected or is dialled on demand, and its members do not miss it. */
-  isReachable(uid: string): boolean
-  /** Why the last attempt to connect has failed; null after a success. */
-  readonly lastFailure: string | null
-  readonly certificateRefusals: readonly CertificateRefusal[]
-  readonly lagMs: number
-  readonly messageBytes: number
-  linkTrouble(uid?: string): string | null
-  declareDown(uid: string): void
-  lacksWaitReports(uid: string): boolean
-  stats(): RemoteStats
-  stakeChanged(): void
-  census(): Census | null
-  refTo(parts: RefParts): AnyRef
-  connect(address: string, timeoutMs: number): Promise<Peer>
-  /** Waits until the peers have the waiting messages, within time limits of its own. Null if none wait. */
-  finishSending(): Promise<unknown> | null
-  /** Says goodbye to every peer and closes the transport. */
-  close(): Promise<void>
-}
-
-/** One node: its actors, and what they share. */
-export class LocalSystem implements ActorSystem, CellHost, Surroundings {
+/** One node: its actors, and what they share. It reaches other nodes and clients only through `outside`. */
+export class LocalSystem implements ActorSystem, CellHost {
   readonly name: string
   uid: string
   readonly firstUid: string
-  /** The key that a client's uid is derived from; null for a node. */
-  readonly clientKey: string | null
   readonly runtime: Runtime
   readonly taskContext: TaskContext
   readonly dispatcher: Dispatcher
@@ -125,14 +81,6 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly supervise: Supervision
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
-  readonly access: Access
-  readonly hiddenErrors: HiddenErrors
-  readonly aliasOf: (address: string) => string
-  /** The name of this node's cluster, and digests of its secrets. */
-  readonly credentials: { readonly cluster: string; readonly secrets: readonly string[] }
-  readonly rates: RateLimits | null
-  /** Null without `admit`. */
-  readonly requests: RequestAdmission | null
   readonly hooks: MessageHooks | null
   /** Set while there are tracers. */
   tracing: Tracing | null = null
@@ -154,34 +102,20 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The actors whose refs have left this node, by uid: messages of other nodes can name no others. */
   readonly #exported = new Map<number, LocalTarget>()
   readonly log: Logger
-  readonly receptionist: Ref<ReceptionistSync>
   readonly #extensions: Extensions
   readonly #inspector: Inspector
   readonly stopPhases: StopPhases
   readonly shutdown: Shutdown
-  readonly #hasSeeds: boolean
-  readonly #seeds: readonly string[]
   readonly exitsWhenDown: boolean
-  /** Whether this node has opened a store. It is never reset. */
-  hasStore = false
-  /** Whether this node holds replicas, or runs entities. It is never reset. */
-  holdsData = false
+  outside: Outside = NO_NETWORK
   #rejoins = 0
-  #remote: Remote | null = null
-  /** Null on a node without `admit`, until it calls `revoke`. */
-  #revocations: Revocations | null = null
-  #address = ''
   #stopped = false
 
-  constructor(settings: SystemSettings) {
+  constructor(settings: SystemSettings, uid: string = settings.runtime.ids.next()) {
     this.name = settings.name
     this.runtime = settings.runtime
-    const id = settings.runtime.ids.next()
-    this.clientKey = settings.role === 'client' ? id : null
-    this.uid = this.clientKey === null ? id : clientUid(id)
-    this.firstUid = this.uid
-    this.aliasOf = aliasesBy(settings.secrets[0])
-    this.credentials = { cluster: settings.cluster, secrets: settings.secrets.map(digestOfSecret) }
+    this.uid = uid
+    this.firstUid = uid
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
     this.supervise = settings.supervise
@@ -206,14 +140,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const report = (event: CellEvent): void => this.report(event)
     this.pendingHandlers = new StuckHandlers(settings.stuckHandlerMs, this.runtime, report)
     this.waits = settings.diagnostics ? new WaitGraph(this.dispatcher, report) : null
-    this.registry = new Receptionist(this.timers, this)
-    this.access = new Access(settings.exposeRules, settings.admit !== undefined, (ref) =>
-      this.registry.protocolsOf(ref),
-    )
-    this.hiddenErrors = new HiddenErrors(this.runtime, () => this.log, settings.clientErrors === 'all')
-    this.rates = settings.clientRate ? rateLimits(clock, settings.clientRate) : null
-    const { admit } = settings
-    this.requests = admit === undefined ? null : new RequestAdmission(this, { ...settings, admit })
+    this.registry = new Receptionist(this.timers, NO_NETWORK)
     this.unawaited = new UnawaitedAsks((delayMs, task) => this.timers.after(delayMs, task), report)
     this.clock = clockOf(clock, this.unawaited)
     if (clock.busyMs !== undefined) this.clock.busyMs = () => clock.busyMs!()
@@ -225,22 +152,18 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.log = this.logger('/')
     const { warning } = this.taskContext
     if (warning !== null) this.log.warn(warning)
-    this.#seeds = settings.seeds
-    this.#hasSeeds = settings.seeds.length > 0 || settings.discovery !== null
     this.#extensions = new Extensions(this)
     this.stopPhases = new StopPhases(this.name, this.timers, settings.stopPhaseTimeoutMs, (event) =>
       this.#reports.stopTaskFailed(event),
     )
     this.shutdown = new Shutdown(this, () => this.#runStop())
-    const sync = receptionistSync(this.registry, this, { role: settings.role, exposed: this.access })
-    this.receptionist = this.spawnInternal(sync, RECEPTIONIST_NAME)
     this.#inspector = new Inspector((path) => this.cellAt(path), this.clock)
   }
 
-  /** Connects the system with its transport. Called once, before users get the system. */
-  attach(remote: Remote, address: string): void {
-    this.#remote = remote
-    this.#address = address
+  /** Called once, before users get the system. */
+  attach(outside: Outside): void {
+    this.outside = outside
+    this.registry.surroundings = outside
   }
 
   /**
@@ -259,91 +182,17 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return this.isStopping && !this.stopPhases.isServing
   }
 
-  /** Whether it was meant to join other nodes, but is no member. Data that it keeps is then invisible to them. */
-  get isOutsider(): boolean {
-    return (this.#hasSeeds || this.clientKey !== null) && this.members.length === 0 && this.#address === ''
-  }
-
-  /** Whether it is the only member of its cluster, although its seeds list other nodes. */
-  get missesSeeds(): boolean {
-    return this.members.length === 1 && this.#seeds.some((seed) => seed !== this.#address)
-  }
-
-  /** Whether this member continues under a new uid when it is marked as down. */
-  get rejoinsWhenDown(): boolean {
-    return this.hasStore || !this.exitsWhenDown
-  }
-
   /** Gives this node the uid of a new run. It must have no peers. */
   renewUid(): void {
     this.uid = returnedUid(this.firstUid, ++this.#rejoins)
   }
 
-  /** The node has a store, so it rejoins when it is marked as down. Unless it holds data, its vote only breaks ties. */
-  declareStore(holdsData: boolean): void {
-    if (holdsData ? this.holdsData : this.hasStore) return
-    this.hasStore = true
-    this.holdsData = holdsData
-    this.#remote?.stakeChanged()
-  }
-
-  /** Null until this node is up, and unless the members gossip. */
-  census(): Census | null {
-    return this.#remote?.census() ?? null
-  }
-
-  /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */
-  get hasMemberTable(): boolean {
-    return this.registry.table !== null
-  }
-
-  get certificateRefusals(): readonly CertificateRefusal[] {
-    return this.#remote?.certificateRefusals ?? []
-  }
-
   get peers(): readonly Peer[] {
-    return this.#remote?.peers ?? []
+    return this.outside.peers
   }
 
   get members(): readonly Member[] {
-    return this.#remote?.members ?? []
-  }
-
-  isReachable(uid: string): boolean {
-    return uid === this.uid || this.#remote?.isReachable(uid) === true
-  }
-
-  /** The part of the longest round trip to another node that constant waits do not allow for, in ms. O(peers). */
-  get lagMs(): number {
-    return this.#remote?.lagMs ?? 0
-  }
-
-  /** The size of the largest message to another node. */
-  get messageBytes(): number {
-    return this.#remote?.messageBytes ?? Number.POSITIVE_INFINITY
-  }
-
-  /** Names a broken or slow link that explains a timeout; null if there is none. @param uid the only member that matters */
-  linkTrouble(uid?: string): string | null {
-    return this.#remote?.linkTrouble(uid) ?? null
-  }
-
-  /** Ends the run of another node for this one. With gossip, that marks it as down in the whole cluster. */
-  declareDown(uid: string): void {
-    this.#remote?.declareDown(uid)
-  }
-
-  /** Whether this node has a link to that one without the feature `waitReports`, which nodes have since 0.4.0. */
-  lacksWaitReports(uid: string): boolean {
-    return this.#remote?.lacksWaitReports(uid) ?? false
-  }
-
-  get isolation(): string | null {
-    if (this.#remote === null) return 'register one on this system, or set `transport`'
-    if (this.hasMemberTable || this.#remote.peers.some(({ role }) => role !== 'client')) return null
-    const failure = this.clientKey === null ? null : this.#remote.lastFailure
-    if (failure !== null) return `this system is not connected to any other node: ${failure}`
-    return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
+    return this.outside.members
   }
 
   get stopped(): boolean {
@@ -384,9 +233,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return this.unawaited.work('system.connect', String(address), async () => {
       const timeoutMs = timeoutOf('system.connect', options, this.askTimeoutMs)
       if (this.#refusesWork) throw new SystemStoppedError(this.name, `connect to ${address}`)
-      if (this.#remote === null)
-        throw new InvalidOptionError('createSystem', 'transport', 'set to connect to other nodes', undefined)
-      return this.#remote.connect(address, timeoutMs)
+      return this.outside.connect(address, timeoutMs)
     })
   }
 
@@ -398,15 +245,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   revoke(caller: Revoked): Promise<void> {
-    return this.unawaited.work('system.revoke', this.name, async () => {
-      if (this.clientKey !== null) throw new InvalidOptionError('system.revoke', 'role', 'node', 'client')
-      return this.revocations.revoke(caller)
-    })
-  }
-
-  get revocations(): Revocations {
-    this.#revocations ??= new Revocations(this)
-    return this.#revocations
+    return this.unawaited.work('system.revoke', this.name, () => this.outside.revoke(caller))
   }
 
   after(delayMs: number, task: () => void): Cancellable {
@@ -459,16 +298,16 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const { counters } = this.#reports
     const before = counters.givenUp
     const phases = this.stopPhases
-    const remote = this.#remote
+    const { outside } = this
     await phases.runBeforeActors(this.clock.now())
     phases.actorsStartedMs = this.timers.nowMs()
     const finishing = quiescence(this.#user)
     if (finishing !== null) await finishing
     await ended(this.#user)
     await phases.run('actors-stopped')
-    const sending = remote?.finishSending() ?? null
+    const sending = outside.finishSending()
     if (sending !== null) await sending
-    if (remote !== null) await phases.attempt('connections', 'transport', () => remote.close())
+    if (outside.hasTransport) await phases.attempt('connections', 'transport', () => outside.close())
     await phases.run('connections-closed')
     await this.#extensions.close((id, close) => phases.attempt('extensions', id, close))
     await ended(this.#root)
@@ -477,7 +316,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.unawaited.close(this.runtime.scheduler)
     this.timers.clear()
     this.#stopped = true
-    this.#revocations?.close()
+    outside.stopped()
     this.events.emit({ type: 'system-stopped' })
     return counters.givenUp === before
   }
@@ -573,13 +412,13 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   stats(): SystemStats {
-    return this.#reports.counters.snapshot(this.dispatcher.handled, this.#remote?.stats() ?? null)
+    return this.#reports.counters.snapshot(this.dispatcher.handled, this.outside.stats())
   }
 
   // For actors and connections
 
   get address(): string {
-    return this.#address
+    return this.outside.address
   }
 
   nextUid(): number {
@@ -663,7 +502,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Makes a ref that works on this node. Without a transport, actors of other nodes are gone. */
   refTo(parts: RefParts): AnyRef {
     if (firstUidOf(parts.nodeUid) === this.firstUid) return this.ownRef(parts.uid, parts.path)
-    const ref = this.clusterRefs.find(parts) ?? this.#remote?.refTo(parts)
+    const ref = this.clusterRefs.find(parts) ?? this.outside.refTo(parts)
     return ref ?? new LocalRef<never>(new GoneTarget(this, parts.uid, parts.path))
   }
 
@@ -698,9 +537,6 @@ bindOnAccess(LocalSystem.prototype, [
 const SYSTEM_STOP_FACTOR = 5
 
 const guardian = actor('guardian', () => ({}))
-
-const NO_SEEDS = 'set `seeds`, or call `system.connect(address)`'
-const SEEDS_SILENT = 'none of its `seeds` has answered; check that they are running at these addresses'
 
 const START_AGAIN = 'use another node, or create a new system'
 

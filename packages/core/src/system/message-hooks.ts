@@ -1,4 +1,5 @@
 import type { Cbor } from '../codec/cbor.ts'
+import { encodePayload } from '../codec/encoded.ts'
 import { toError, unsentAnswer } from '../host/errors.ts'
 import type { Clock } from '../host/runtime.ts'
 import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
@@ -10,7 +11,6 @@ import { PendingAsk } from '../kernel/ask/pending-ask.ts'
 import type { MessageHooks } from '../kernel/cell/cell-host.ts'
 import { isInternal } from '../kernel/diagnostics/tracing.ts'
 import type { Dispatcher } from '../kernel/dispatch/dispatcher.ts'
-import { encodePayload } from '../network/wire/envelopes.ts'
 import { type InterceptedMessage, type Interceptor, Interceptors, Journey } from './interceptor.ts'
 import type { Reports } from './reports.ts'
 

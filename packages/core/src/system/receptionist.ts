@@ -39,7 +39,7 @@ const HERE = ''
 /** The actors registered under each protocol, on this node and on others. Those of this node come first. */
 export class Receptionist implements Registry {
   readonly #timers: TimerQueue
-  readonly #surroundings: Surroundings
+  surroundings: Surroundings
   /** By node, protocol and id, so that adding or removing one of many is O(1). This node comes first. */
   readonly #nodes = new Map<string, Map<string, Map<unknown, ActorRef<never>>>>([[HERE, new Map()]])
   /** The protocols of each registered actor of this node. */
@@ -57,7 +57,7 @@ export class Receptionist implements Registry {
 
   constructor(timers: TimerQueue, surroundings: Surroundings) {
     this.#timers = timers
-    this.#surroundings = surroundings
+    this.surroundings = surroundings
   }
 
   /** Registers an actor of this node. Not one that has ended: it would never unregister, and be found for ever. */
@@ -115,7 +115,7 @@ export class Receptionist implements Registry {
         end()
       }
       const deadline = this.#timers.after(timeoutMs, () =>
-        end(new ServiceNotFoundError(id, timeoutMs, this.#surroundings.isolation)),
+        end(new ServiceNotFoundError(id, timeoutMs, this.surroundings.isolation)),
       )
       const unlisten = this.#listen(id, found, true)
       this.#finding.add(end)
@@ -212,7 +212,7 @@ export class Receptionist implements Registry {
   /** @param reachable without those on nodes that cannot be reached, unless there are no others: nodes may come back */
   #refs(protocol: string, reachable = false): Refs {
     const refs = [...this.#nodes.values()].flatMap((protocols) => [...(protocols.get(protocol)?.values() ?? [])])
-    const near = reachable ? refs.filter(({ nodeUid }) => this.#surroundings.isReachable(nodeUid)) : []
+    const near = reachable ? refs.filter(({ nodeUid }) => this.surroundings.isReachable(nodeUid)) : []
     return near.length === 0 ? refs : near
   }
 

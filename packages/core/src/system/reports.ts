@@ -1,6 +1,7 @@
 import { toError } from '../host/errors.ts'
 import type { Clock } from '../host/runtime.ts'
 import type { DeadLetterReason } from '../kernel/actor/dead-letter.ts'
+import { lossWarning } from '../kernel/actor/dead-letter.ts'
 import {
   consoleSink,
   type FieldLogger,
@@ -13,10 +14,9 @@ import {
 import { describeUnawaited } from '../kernel/ask/answer.ts'
 import type { Origin } from '../kernel/ask/origin.ts'
 import type { CellEvent } from '../kernel/cell/cell-host.ts'
-import type { PeerEvent, RemoteStats } from '../network/peers/peer.ts'
-import { lossWarning } from '../network/wire/budget.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
 import { SystemEvents } from './events.ts'
+import type { PeerEvent, RemoteStats } from './peers.ts'
 import type { StopTaskFailed } from './stop-phases.ts'
 
 /** Longer message names, in characters, are not logged as unhandled: a stranger could fill the log and the memory with them. */

@@ -12,7 +12,7 @@ import { ProcessSignals } from '../host/signals.ts'
 import { actor } from '../kernel/actor/actor.ts'
 import type { CreateSystemOptions } from '../system-options.ts'
 import type { SystemEvent } from './events.ts'
-import { localOf } from './internals.ts'
+import { internalsOf } from './internals.ts'
 import type { StopPhase } from './stop-phases.ts'
 
 const CHILD = fileURLToPath(new URL('../testing/stopped-by-signal.ts', import.meta.url))
@@ -126,7 +126,7 @@ for (const [how, stop, limitMs] of [
     const { runtime, system, failed } = await start()
     system.onStop('before-stop', 'hangs', () => new Promise<void>(() => {}), { timeoutMs: 20_000 })
     t.throws(() => system.onStop('before-stop', 'wrong', () => {}, { timeoutMs: -1 }), { code: 'INVALID_OPTION' })
-    void localOf(system).shutdown[stop]()
+    void internalsOf(system).shutdown[stop]()
 
     await runtime.advance(limitMs - 1)
     t.is(failed.length, 0)

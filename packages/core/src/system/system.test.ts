@@ -15,6 +15,7 @@ import { ActorRef, type Ref } from '../kernel/actor/ref.ts'
 import type { Terminated } from '../kernel/actor/watcher.ts'
 import { alwaysRestart, alwaysResume, oneForOne, stopOnFailure } from '../kernel/supervision/strategies.ts'
 import { FromPeer } from '../network/peers/peer.ts'
+import { PeerChange, type ReceptionistSync, receptionistSync } from '../network/receptionist-sync.ts'
 import { checkSystemOptions } from '../system-options.ts'
 import { behaviourContract, patient } from '../testing/behaviour-contract.ts'
 import { createSystem, isPage, nodeTest, world } from '../testing/world.ts'
@@ -22,7 +23,6 @@ import type { Extension } from './actor-system.ts'
 import { extension } from './extensions.ts'
 import { LocalSystem } from './local-system.ts'
 import { Receptionist } from './receptionist.ts'
-import { PeerChange, type ReceptionistSync, receptionistSync } from './receptionist-sync.ts'
 import { Reports } from './reports.ts'
 
 // That of pages has a file of its own.
@@ -288,7 +288,9 @@ nodeTest('system.stop rejects an actor of the runtime', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
 
   t.true(system.inspect({ depth: 9 }).actors.some(({ path }) => path.startsWith('/system/')))
-  await t.throwsAsync(system.stop(Reflect.get(system, 'receptionist')), { message: /below \/user/ })
+  await t.throwsAsync(system.stop((system as LocalSystem).actorAt('/system/receptionist')!), {
+    message: /below \/user/,
+  })
   await system.stop()
 })
 

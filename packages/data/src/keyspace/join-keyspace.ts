@@ -1,5 +1,6 @@
 import { type ActorSystem, InvalidOptionError, type Ref } from '@troupe/core'
 import { checkOptions, is, NameTakenError, neverRefused } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf, privateData, statusParts } from '@troupe/core/internal/operations'
 import { chooseDisk, clusterClockOf } from '@troupe/strategies/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
@@ -133,7 +134,7 @@ export function joinKeyspace<V>(
   const growth = new Growth(common, system.clock)
   let refusal: Refusal | null = null
   const isHeld = (): boolean => holds.size > 0
-  const linkTrouble = (): string | null => internalsOf(system).linkTrouble()
+  const linkTrouble = (): string | null => networkOf(system).linkTrouble()
   let loss: string | null = null
   const whyLost = (): string | null => (loss === null ? null : describeLoss(common, loss))
   const parts = { pause, requests, growth, isHeld, linkTrouble, whyUnavailable: whyLost, refusal: () => refusal }
@@ -219,10 +220,10 @@ export function joinKeyspace<V>(
   }
   const internals = internalsOf(system)
   // A node without a disk may find the type on the disks of others, so it waits for its first replica.
-  internals.declareStore(settings.holdsCopies && disk !== null)
+  networkOf(system).declareStore(settings.holdsCopies && disk !== null)
   stopWithCluster(system)
-  if (internals.isOutsider && disk === null) system.extension(privateData).add(name)
-  if (internals.isOutsider)
+  if (networkOf(system).isOutsider && disk === null) system.extension(privateData).add(name)
+  if (networkOf(system).isOutsider)
     system.log.warn(
       `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
         `create a node with "membership", or use the entities of a server through troupe/data/client`,

@@ -1,7 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Extension, extension, type Protocol, protocol } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal/kernel'
-import { withLag } from '@troupe/core/internal/network'
-import { internalsOf, readinessState, within } from '@troupe/core/internal/operations'
+import { networkOf, withLag } from '@troupe/core/internal/network'
+import { readinessState, within } from '@troupe/core/internal/operations'
 import { JOINING_MS } from '../embedded/folder/witness.ts'
 import { OPEN_MS, SURGE_MS } from '../embedded/host/readiness.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
@@ -71,7 +71,7 @@ export class NodeReadiness {
 
   async #check(): Promise<string | true> {
     const system = this.#system
-    const census = internalsOf(system).census()
+    const census = networkOf(system).census()
     // The check of the membership fails meanwhile.
     if (census === null) return true
     // This probe does not check a type that is opened while it waits for the other nodes.

@@ -9,6 +9,7 @@ import {
   type Ref,
 } from '@troupe/core'
 import type { ActorRef } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf } from '@troupe/core/internal/operations'
 import { sleep } from '../time/sleep.ts'
 
@@ -40,7 +41,7 @@ class StopBarrier {
     const phases = internalsOf(system).stopPhases
     const progress = actor(Stopping, (ctx) => {
       ctx.register(Stopping)
-      return { $progress: () => ({ passed: phases.passed, holdsData: internalsOf(system).holdsData }) }
+      return { $progress: () => ({ passed: phases.passed, holdsData: networkOf(system).holdsData }) }
     })
     this.#system = system
     this.#self = system.spawn(progress, { name: 'keyspace:stop', supervise: alwaysResume })
@@ -55,7 +56,7 @@ class StopBarrier {
     const answers = await Promise.all(this.#others().map((other) => this.#progressOf(other)))
     const holders = answers.filter((answer) => answer.holdsData)
     const staying = holders.filter((answer) => answer.passed === null && answer.isHeard).length
-    if (2 * staying > holders.length + (internalsOf(this.#system).holdsData ? 1 : 0)) return false
+    if (2 * staying > holders.length + (networkOf(this.#system).holdsData ? 1 : 0)) return false
     return answers.some((answer) => answer.passed !== null && answer.passed < passed)
   }
 

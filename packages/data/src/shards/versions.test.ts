@@ -1,6 +1,7 @@
 // [slow]
+
 import { actor, protocol } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { keyspace, memoryEngine, store } from '../index.ts'
@@ -67,7 +68,7 @@ test('with an engine, a node takes no work while an outdated one that came first
   for (const name of 'oa')
     world.add(name, async (node) => {
       const system = await node.createSystem({ membership: { minMembers: 1 }, seeds: node.others })
-      if (name === 'a') internalsOf(system).lacksWaitReports = () => true
+      if (name === 'a') networkOf(system).lacksWaitReports = () => true
       store(system, { engine: node.outside(memoryEngine), keepRelease: '0.2' })
       nodes[name] = { system, rows: keyspace(system, 'rows') }
     })

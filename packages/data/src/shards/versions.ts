@@ -3,8 +3,9 @@
  *
  * A release is a number here, and does not follow `package.json`: it rises with the first format that the previous release cannot read.
  */
+
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { type Named, titleOf } from '../rows/errors.ts'
 
 /** The release whose formats this code writes. */
@@ -63,7 +64,7 @@ export function isOutdatedHost(facts: { readonly isListed?: unknown }): boolean 
 
 /** Whether a connected node is outdated. The tables of an engine do not show that, and the handshake only up to 0.3.0. */
 export function isOutdatedPeer(system: ActorSystem, uid: string): boolean {
-  return internalsOf(system).lacksWaitReports(uid)
+  return networkOf(system).lacksWaitReports(uid)
 }
 
 /** The cause and the way out. */

@@ -1,6 +1,7 @@
 import { type ActorSystem, type AskOptions, type Clock, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is } from '@troupe/core/internal/kernel'
-import { checkSystem, internalsOf, statusParts, storeActions } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
+import { checkSystem, statusParts, storeActions } from '@troupe/core/internal/operations'
 import { clusterClockOf, groupStore, isZone, setDefaultDisk, storeZone } from '@troupe/strategies/internal'
 import type { ReplicaGroupStatus } from '@troupe/strategies/replication'
 import { type BackupOptions, backup } from '../backup/backup.ts'
@@ -117,7 +118,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     system.log.warn(
       'this node is in a rehearsal, and runs no alarms, jobs or workflow steps; restart it without that option to end it',
     )
-  internalsOf(system).declareStore(false)
+  networkOf(system).declareStore(false)
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
     offerStore(system)

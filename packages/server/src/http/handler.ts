@@ -1,7 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ActorSystem, InvalidOptionError } from '@troupe/core'
 import { checkOptions, runContained } from '@troupe/core/internal/kernel'
-import { checkSystem, internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
+import { checkSystem } from '@troupe/core/internal/operations'
 import type { Exchange } from './exchange.ts'
 import { type FetchClient, FetchExchange, type HonoRequest } from './fetch-exchange.ts'
 import { type FastifyReply, type FastifyRequest, NodeExchange, urlOf } from './node-exchange.ts'
@@ -47,7 +48,7 @@ export const defaultOrigins: WeakMap<ActorSystem, readonly string[]> = new WeakM
 export function httpHandler(system: ActorSystem, options: HttpHandlerOptions = {}): HttpHandler {
   checkSystem('httpHandler', system)
   checkOptions('httpHandler', options, { path: isPath, origins: areOrigins })
-  const { requests } = internalsOf(system)
+  const { requests } = networkOf(system).clients
   if (requests === null)
     throw new InvalidOptionError('httpHandler', 'system', 'created with the option "admit"', system.name)
   const path = (options.path ?? DEFAULT_PATH).replace(/\/$/, '')

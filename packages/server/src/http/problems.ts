@@ -1,9 +1,9 @@
 /** Turns errors into problem details (RFC 9457). */
+
 import { STATUS_CODES } from 'node:http'
 import { type ActorSystem, AskError, type AskOutcome, ReplyError, TroupeError } from '@troupe/core'
 import { isOverloaded, isReplied, isRetryable, textsOf, toError } from '@troupe/core/internal/kernel'
-import { AccessError, InternalError } from '@troupe/core/internal/network'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { AccessError, InternalError, networkOf } from '@troupe/core/internal/network'
 import { unmarked } from '@troupe/data/internal'
 import type { ResponseHeaders } from './exchange.ts'
 
@@ -85,7 +85,7 @@ export function problemOf(system: ActorSystem, thrown: unknown, subject: string,
   if (error instanceof AskError) return ofAsk(system, error, subject)
   if (isReplied(error))
     return shown(
-      internalsOf(system).hiddenErrors.forClient(error, subject),
+      networkOf(system).clients.hiddenErrors.forClient(error, subject),
       'isPartial' in error ? 'unknown' : 'failed',
     )
   return { ...details(isRetryable(error) ? 503 : 500, 'INTERNAL', '', outcome), ...hidden(system, error, subject) }
@@ -99,7 +99,7 @@ function ofAsk(system: ActorSystem, error: AskError, subject: string): ProblemDe
   const problem = unanswered(error)
   // An overload is no fault of one request, and would fill the log.
   if (isOverloaded(cause)) return problem
-  const hasDetail = cause !== undefined || internalsOf(system).hiddenErrors.showsAll
+  const hasDetail = cause !== undefined || networkOf(system).clients.hiddenErrors.showsAll
   return hasDetail ? { ...problem, ...hidden(system, error, subject) } : problem
 }
 
@@ -119,7 +119,7 @@ function shown(error: Error, outcome: AskOutcome): ProblemDetails {
 }
 
 function hidden(system: ActorSystem, error: Error, subject: string): Pick<ProblemDetails, 'detail' | 'errorId'> {
-  const visible = internalsOf(system).hiddenErrors.forClient(error, subject)
+  const visible = networkOf(system).clients.hiddenErrors.forClient(error, subject)
   return { detail: textsOf(visible).message, ...(visible instanceof InternalError && { errorId: visible.errorId }) }
 }
 

@@ -2,8 +2,10 @@
  * A proxy or middleware may guard routes by their path, and sees no path inside the body of the shared request. So that request
  * serves a subscription only with a proof that a recent GET of its own URL has reached the handler, for the same caller.
  */
+
 import { createHmac, hash, scryptSync, timingSafeEqual } from 'node:crypto'
 import { type ActorSystem, actor, type Extension, extension, type Protocol, protocol, type Ref } from '@troupe/core'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf } from '@troupe/core/internal/operations'
 
 /** The typed client uses a proof for half of this time. The rest is for its request, and for the skew of clocks. */
@@ -29,7 +31,8 @@ export class Proofs {
   readonly #issuer: string = ''
 
   constructor(system: ActorSystem) {
-    const { requests, runtime, isStopping } = internalsOf(system)
+    const { runtime, isStopping } = internalsOf(system)
+    const { requests } = networkOf(system).clients
     const { secrets } = requests!.settings
     this.#system = system
     // Any caller gets proofs, so a slow derivation keeps it from trying weak secrets on them.
@@ -61,7 +64,8 @@ export class Proofs {
     const system = this.#system
     for (let waitedMs = 0; ; waitedMs += POLL_MS) {
       const ref = system.findAll(Issuer).find((one) => nameOf(one) === issuer)
-      const { missesSeeds, isStopping } = internalsOf(system)
+      const { isStopping } = internalsOf(system)
+      const { missesSeeds } = networkOf(system)
       const isAlone = system.peers.length === 0 && !missesSeeds
       if (ref !== undefined || isAlone || isStopping || waitedMs >= ISSUER_MS) return ref
       await new Promise<void>((resolve) => system.after(POLL_MS, resolve))

@@ -1,6 +1,8 @@
 /** The subscriptions of HTTP clients, and the limits that keep one caller from harming the others. */
+
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
 import type { AdmittedRequest, Call } from '@troupe/core/internal/network'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf } from '@troupe/core/internal/operations'
 import { type ExposedType, type Position, Subscription, type Update } from '@troupe/data/internal'
 import { Problem } from './problems.ts'
@@ -37,7 +39,8 @@ export class OpenWatches {
   #isStopping = false
 
   constructor(system: ActorSystem) {
-    const { requests, stopPhases } = internalsOf(system)
+    const { stopPhases } = internalsOf(system)
+    const { requests } = networkOf(system).clients
     this.system = system
     this.#maxBytes = requests!.settings.clientMemoryBytes
     requests!.listeners.add(() => {

@@ -1,4 +1,5 @@
 import { type ActorSystem, type Context, DiskFullError, type Handlers, InvalidOptionError } from '@troupe/core'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf } from '@troupe/core/internal/operations'
 import { HistoryLostError } from '../consensus/raft/errors.ts'
 import { ConversionError, StateVersionError } from '../consensus/raft/state-version.ts'
@@ -180,7 +181,7 @@ export class Host {
     const { action, afterMs } = step
     const nowMs = this.#ctx.clock.now()
     if (this.#pending?.action !== action) this.#pending = { action, sinceMs: nowMs }
-    if (nowMs - this.#pending.sinceMs < afterMs + 4 * internalsOf(this.#system).lagMs) return
+    if (nowMs - this.#pending.sinceMs < afterMs + 4 * networkOf(this.#system).lagMs) return
     if (action === 'freeze') this.#replica.view = { ...this.#replica.view!, phase: 'recovering' }
     else this.#startHistory(action === 'continue')
   }

@@ -1,5 +1,6 @@
 import { type ActorSystem, type Context, DiskFailedError, type DiskFullError } from '@troupe/core'
 import { assert, toError } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import { internalsOf, logRetry } from '@troupe/core/internal/operations'
 import { raftBackup, restoreRaft } from '../consensus/raft/backup.ts'
 import { type EntryId, ORIGIN } from '../consensus/raft/core/raft-log.ts'
@@ -102,7 +103,8 @@ export class LocalReplica {
   #full: { readonly error: DiskFullError; readonly untilMs: number } | null = null
 
   constructor(ctx: Context<HostMessages>, settings: Settings, system: ActorSystem) {
-    const { runtime, messageBytes } = internalsOf(system)
+    const { runtime } = internalsOf(system)
+    const { messageBytes } = networkOf(system)
     const newId = (): string => runtime.ids.next()
     this.id = newId()
     this.#messageBytes = messageBytes

@@ -1,5 +1,6 @@
 import { type ActorSystem, type AnyRef, actor, alwaysResume, InvalidOptionError, type Ref } from '@troupe/core'
 import { neverRefused } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal/operations'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { frontOf, type ReplicaGroup } from './front.ts'
@@ -73,7 +74,7 @@ export function replicaGroup(system: ActorSystem, ...rest: unknown[]): AnyRef {
   checkSystem('replicaGroup', system)
   const named = isReplicated(rest[0]) ? [nameOf(rest[0]), ...rest] : rest
   const [name, code, options = {}] = named as [string, Code, AnyOptions?]
-  if (internalsOf(system).isOutsider) {
+  if (networkOf(system).isOutsider) {
     const expected =
       'a node that listens, so give its transport a port; for a client, register the ref of the group on a node, and expose it'
     throw new InvalidOptionError('replicaGroup', 'system', expected, system.name)
@@ -134,7 +135,7 @@ function join(system: ActorSystem, settings: Settings): AnyRef {
   offerGroup(system, settings, host)
   const internals = internalsOf(system)
   // A member that is marked as down then rejoins with its replica, instead of stopping.
-  if (holdsCopies) internals.declareStore(true)
+  if (holdsCopies) networkOf(system).declareStore(true)
   const timeoutMs = Number.POSITIVE_INFINITY
   internals.stopPhases.addOwn('tells', `tells to replica group ${name}`, () =>
     front.ask('$flush', undefined, { timeoutMs }),

@@ -10,7 +10,8 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000
@@ -95,7 +96,7 @@ export class ClusterClock implements Clock {
   constructor(system: ActorSystem) {
     this.#system = system
     this.#clock = system.clock
-    this.#hasTable = internalsOf(system).hasMemberTable
+    this.#hasTable = networkOf(system).hasMemberTable
     this.#own = this.#clock.wall() - this.#clock.now()
     this.#ownBefore = this.#own
     const token: Protocol<Inner> = protocol<Inner>('troupe.cluster-clock')

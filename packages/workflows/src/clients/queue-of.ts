@@ -1,7 +1,12 @@
 import { type ActorSystem, AskError, type Caller, type Exposure, InvalidOptionError, TroupeError } from '@troupe/core'
 import { Attempt, is, isReplied, markReplied, requireOptions } from '@troupe/core/internal/kernel'
-import { type FacadeRequest, JOB_OPTIONS, type RequestedJob, type Schema } from '@troupe/core/internal/network'
-import { internalsOf } from '@troupe/core/internal/operations'
+import {
+  type FacadeRequest,
+  JOB_OPTIONS,
+  networkOf,
+  type RequestedJob,
+  type Schema,
+} from '@troupe/core/internal/network'
 import { entitiesOf } from '@troupe/data'
 import { JobError, JobQueueFullError } from '../queue/errors.ts'
 import { joinedQueues, type Queue } from '../queue/queue.ts'
@@ -132,7 +137,7 @@ async function resultOf(
     if (error.reason === 'cancelled') throw new NoResultError('JOB_CANCELLED', 'the job is cancelled')
     if (error.reason !== 'failed') throw new NoResultError('JOB_NOT_FOUND', error.message)
     const thrown = isReplied(error.cause) ? (error.cause as Error) : error
-    const shown = internalsOf(system).hiddenErrors.forClient(thrown, `a job of queue "${queue.name}"`)
+    const shown = networkOf(system).clients.hiddenErrors.forClient(thrown, `a job of queue "${queue.name}"`)
     throw new NoResultError('JOB_FAILED', `the job is a dead letter: ${shown.message}`)
   }
 }

@@ -10,7 +10,7 @@ import {
   TroupeError,
 } from '@troupe/core'
 import { checkOptions, is, markReplied, requireOptions } from '@troupe/core/internal/kernel'
-import { clientUid, type Facade, type FacadeRequest, type Schema } from '@troupe/core/internal/network'
+import { clientUid, type Facade, type FacadeRequest, networkOf, type Schema } from '@troupe/core/internal/network'
 import { internalsOf } from '@troupe/core/internal/operations'
 import { type EntityRef, entitiesOf } from '@troupe/data'
 import { AUTOMATIC_PREFIX } from '@troupe/data/internal'
@@ -176,7 +176,7 @@ function shownInfo(info: RunInfo | null, source: Source): RunInfo | null {
 function shownError(error: RunError, { system, entity }: Source): RunError {
   if (error.reason === 'cancelled' && error.cause === null) return error
   const subject = `run ${JSON.stringify(entity.key)} of ${entity.type}`
-  const { hiddenErrors } = internalsOf(system)
+  const { hiddenErrors } = networkOf(system).clients
   if (hiddenErrors.showsAll) return error
   const failure = new WorkflowError(error)
   if (error.cause?.isForClients !== true)

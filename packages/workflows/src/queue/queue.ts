@@ -8,6 +8,7 @@ import {
   InvalidOptionError,
 } from '@troupe/core'
 import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
+import { networkOf } from '@troupe/core/internal/network'
 import {
   checkSystem,
   internalsOf,
@@ -325,7 +326,7 @@ export class Queue<T> {
     await undefined
     if (!this.#isUnreachable) return
     const { system } = this.#local
-    if (internalsOf(system).clientKey !== null) {
+    if (networkOf(system).clientKey !== null) {
       const expected =
         `a member of the cluster, because no other process sees this queue "${this.name}" (create a node with "membership", ` +
         'send the job to an actor of a server, or call work() first to run the jobs here)'

@@ -1,4 +1,5 @@
 import { Cbor } from '../../codec/cbor.ts'
+import { encodePayload } from '../../codec/encoded.ts'
 import { NewerFormatError } from '../../host/disk.ts'
 import { TroupeError, toError } from '../../host/errors.ts'
 import { defined, is, requireOptions } from '../../host/options.ts'
@@ -9,8 +10,7 @@ import { type Deferred, type Forwarded, type Handlers, type Protocol, protocol }
 import { ActorRef, type Ref, remoteIdOf } from '../../kernel/actor/ref.ts'
 import { LocalRef } from '../../kernel/cell/local-ref.ts'
 import { oneForOne } from '../../kernel/supervision/strategies.ts'
-import { firstUidOf } from '../../network/peers/peer.ts'
-import { encodePayload } from '../../network/wire/envelopes.ts'
+import { firstUidOf } from '../../system/peers.ts'
 import { type DeliveryLog, DeliveryLogDamagedError, type Logged, memoryDeliveryLog } from './log.ts'
 import { type Confirmed, type ConsumerMessages, type Delivery, isConfirmed, type ProducerMessages } from './protocol.ts'
 

@@ -1,5 +1,6 @@
 import type { Deadline } from '../../host/timer-queue.ts'
 import type { Logger } from '../../kernel/actor/logger.ts'
+import { networkOf } from '../../network/network.ts'
 import type { Remoting } from '../../network/remoting.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 
@@ -42,7 +43,7 @@ export class Rejoining {
   down(why: string, mayExit = true): void {
     const system = this.#system
     const what = `this node is marked as down in its cluster${why}`
-    if (!system.rejoinsWhenDown || system.isStopping) {
+    if (!networkOf(system).rejoinsWhenDown || system.isStopping) {
       this.#log.error(`${what}. It is stopping; restart it to rejoin`)
       return void system.shutdown.asDown()
     }

@@ -2,12 +2,14 @@ import type { Deadline } from '../../host/timer-queue.ts'
 import { actor, urgent } from '../../kernel/actor/actor.ts'
 import type { Logger } from '../../kernel/actor/logger.ts'
 import { type Protocol, protocol } from '../../kernel/actor/protocol.ts'
+import { type MemberSource, networkOf } from '../../network/network.ts'
 import { overdueMs } from '../../network/peers/patience.ts'
-import { FromPeer, type Peer, type PeerEvent } from '../../network/peers/peer.ts'
+import { FromPeer } from '../../network/peers/peer.ts'
 import { GOODBYE_MS, Quarantine } from '../../network/peers/runs.ts'
 import type { Remoting } from '../../network/remoting.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import type { Census, Member, MemberEvent } from '../../system/members.ts'
+import type { Peer, PeerEvent } from '../../system/peers.ts'
 import { LeaseKeeper } from '../split-brain/lease-keeper.ts'
 import { isDefaultStrategy } from '../split-brain/split-brain.ts'
 import { type BootstrapVoteRequest, type BootstrapVoter, bootstrapVotes } from './bootstrap-votes.ts'
@@ -48,7 +50,7 @@ const SELF_DOWN: Readonly<Record<SelfDownReason, string>> = {
 }
 
 /** Runs the {@link Membership} of one node: gives it time and messages, and carries out its effects. */
-export class MembershipService {
+export class MembershipService implements MemberSource {
   readonly #system: LocalSystem
   readonly #remoting: Remoting
   readonly #settings: MembershipSettings
@@ -158,7 +160,7 @@ export class MembershipService {
   }
 
   stakeChanged(): void {
-    this.#apply(this.#machine.declare(stakeFor(this.#system), this.#nowMs))
+    this.#apply(this.#machine.declare(stakeFor(networkOf(this.#system)), this.#nowMs))
   }
 
   /** The connections are about to close: later messages and timeouts are ignored. */

@@ -2,11 +2,12 @@ import type { Deadline } from '../../host/timer-queue.ts'
 import { actor } from '../../kernel/actor/actor.ts'
 import type { Logger } from '../../kernel/actor/logger.ts'
 import { protocol } from '../../kernel/actor/protocol.ts'
-import type { Peer, PeerEvent } from '../../network/peers/peer.ts'
+import type { MemberSource } from '../../network/network.ts'
 import { Quarantine } from '../../network/peers/runs.ts'
 import type { Remoting } from '../../network/remoting.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import type { Member, MemberEvent, MemberEventType, MemberInfo } from '../../system/members.ts'
+import type { Peer, PeerEvent } from '../../system/peers.ts'
 import { isOlder } from './member.ts'
 import type { Deferred, MemberChanges, MemberRow, MemberTable, Renewal } from './member-table.ts'
 import type { MembershipSettings } from './options.ts'
@@ -47,7 +48,7 @@ interface Entry {
  *
  * Links open on demand, and a renewal reads only changes. So the work of an idle node does not depend on the number of members.
  */
-export class TableMembership {
+export class TableMembership implements MemberSource {
   readonly #system: LocalSystem
   readonly #remoting: Remoting
   readonly #leaseMs: number

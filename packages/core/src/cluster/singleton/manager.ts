@@ -6,6 +6,7 @@ import { checkActor } from '../../kernel/actor/spawn-options.ts'
 import type { Terminated } from '../../kernel/actor/watcher.ts'
 import { resumeAfterWork } from '../../kernel/supervision/strategies.ts'
 import { STOP, type Supervision, type Supervisor } from '../../kernel/supervision/supervision.ts'
+import { networkOf } from '../../network/network.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import { Campaign, Candidates, isRefusal, isTenure } from './election.ts'
 import { Departure, HandOver, Tenure } from './hand-over.ts'
@@ -57,7 +58,7 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
     let reviewed: unknown = null
     const changed = (isDown: boolean): void => {
       // A member table reports many changes with one list, and each review scans that list.
-      if (post.system.hasMemberTable) {
+      if (networkOf(post.system).hasMemberTable) {
         if (!isDown && post.system.members === reviewed) return
         reviewed = post.system.members
       }
@@ -73,7 +74,7 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
     })
     context.register(token)
     // With a member table, only a node that is to host the singleton needs the other managers.
-    if (!post.system.hasMemberTable) context.subscribe(token, 'peers')
+    if (!networkOf(post.system).hasMemberTable) context.subscribe(token, 'peers')
     context.every(RETRY_MS, 'tick')
     return manager
   })
@@ -110,7 +111,7 @@ class Managing {
     this.#context = context
     this.#settings = settings
     this.#post = post
-    this.#followsPeers = !system.hasMemberTable
+    this.#followsPeers = !networkOf(system).hasMemberTable
     this.#candidates = new Candidates(system, settings.role, participants)
     this.#peers = new Peers(context.self, this.#candidates)
     this.#campaign = new Campaign(context, settings.name, system, this.#peers)
@@ -155,7 +156,7 @@ class Managing {
       this.#tracker.found(service, tenure, from as ActorRef<SingletonManager>)
       this.#proceedDeparture()
     }
-    if (this.#post.system.hasMemberTable && !this.#tracker.isNew(tenure))
+    if (networkOf(this.#post.system).hasMemberTable && !this.#tracker.isNew(tenure))
       from.tell('hosted', { ...this.#peers.status, tenure })
     this.#review()
   }

@@ -1,8 +1,8 @@
 import type { Ref } from '../../kernel/actor/ref.ts'
 import { AskError } from '../../kernel/ask/ask.ts'
+import { RECEPTIONIST_PATH, type ReceptionistSync } from '../../network/receptionist-sync.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import type { Member } from '../../system/members.ts'
-import { RECEPTIONIST_PATH, type ReceptionistSync } from '../../system/receptionist-sync.ts'
 
 /**
  * - `asked`: the answer of its receptionist is pending

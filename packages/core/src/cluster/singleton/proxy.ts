@@ -1,4 +1,5 @@
 import type { Cbor } from '../../codec/cbor.ts'
+import { encodePayload } from '../../codec/encoded.ts'
 import { actor } from '../../kernel/actor/actor.ts'
 import type { Actor, Context } from '../../kernel/actor/context.ts'
 import type { DeadLetterReason } from '../../kernel/actor/dead-letter.ts'
@@ -12,7 +13,6 @@ import { LocalRef } from '../../kernel/cell/local-ref.ts'
 import { explainTimeout } from '../../kernel/diagnostics/lateness.ts'
 import { hasRoomFor } from '../../network/peers/patience.ts'
 import { RemoteRef } from '../../network/peers/remote-ref.ts'
-import { encodePayload } from '../../network/wire/envelopes.ts'
 import type { SingletonManager } from './messages.ts'
 import { SingletonBufferFullError } from './options.ts'
 

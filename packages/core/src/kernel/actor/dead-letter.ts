@@ -35,3 +35,8 @@ export interface DeadLetter {
   readonly message: string
   readonly payload: unknown
 }
+
+/** The warning about a tell that is dropped after it was accepted, or that exceeds a budget. */
+export function lossWarning(reason: string, target: string, name: string): string {
+  return `"${name.slice(0, 64)}" to ${target} is a dead letter (${reason}); see docs/errors.md#dead-letters`
+}

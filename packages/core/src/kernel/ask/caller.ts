@@ -18,6 +18,9 @@ export interface Caller {
   readonly expiresAtMs?: number | undefined
 }
 
+/** Selects the connections of a caller, or those of one of its sessions. */
+export type Revoked = { readonly id: string } | { readonly session: string }
+
 /** The origin of a tell that has a caller. Nobody waits for its answer. */
 export class CallerTell implements Origin {
   message: string

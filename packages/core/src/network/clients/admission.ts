@@ -1,8 +1,8 @@
 import { DataCodec } from '../../codec/cbor.ts'
 import { InvalidOptionError, read } from '../../host/errors.ts'
 import { frozen } from '../../kernel/actor/frozen.ts'
-import type { Caller } from '../../kernel/ask/caller.ts'
-import type { RemotingHost } from '../context.ts'
+import type { Caller, Revoked } from '../../kernel/ask/caller.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
 import type { LinkRequest } from '../transport/transport.ts'
 
 /** A client that wants to connect, as `admit` sees it. Without HTTP, `headers` and `url` are empty. */
@@ -21,10 +21,7 @@ export interface Visitor extends LinkRequest {
 /** Names the caller of a connection. Null or undefined refuses the connection. */
 export type Admit = (visitor: Visitor) => Caller | null | undefined | Promise<Caller | null | undefined>
 
-/** Selects the connections of a caller, or those of one of its sessions. */
-export type Revoked = { readonly id: string } | { readonly session: string }
-
-type Host = Pick<RemotingHost, 'taskContext' | 'threw'>
+type Host = Pick<LocalSystem, 'taskContext' | 'threw'>
 
 const MAX_ID_LENGTH = 256
 /** Each message that leaves the node carries its caller. */

@@ -1,10 +1,12 @@
 /** Admits clients that have no connection, such as those of HTTP. They share `admit`, the rules and the rate limits with all others. */
+
 import { Attempt } from '../../kernel/ask/attempt.ts'
-import type { Caller } from '../../kernel/ask/caller.ts'
+import type { Caller, Revoked } from '../../kernel/ask/caller.ts'
 import { promiseOf } from '../../kernel/cell/promise-of.ts'
-import type { RemotingHost } from '../context.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
 import { AccessError, type Call, type Check, type Verdict } from './access.ts'
-import { type Admit, checkedCaller, isRevoked, type Revoked, refusalFor, type Visitor } from './admission.ts'
+import { type Admit, checkedCaller, isRevoked, refusalFor, type Visitor } from './admission.ts'
+import type { Clients } from './clients.ts'
 import { decide } from './session.ts'
 
 /** The options of a node that apply to such clients. */
@@ -33,14 +35,16 @@ export interface Arrival {
 
 /** The admission of single requests on one node. */
 export class RequestAdmission {
-  readonly node: RemotingHost
+  readonly node: LocalSystem
+  readonly clients: Clients
   readonly settings: RequestSettings
   /** Called after each revocation. */
   readonly listeners: Set<() => void> = new Set()
   #latest: Revocation = { revoked: null, atMs: 0, next: null }
 
-  constructor(node: RemotingHost, settings: RequestSettings) {
+  constructor(node: LocalSystem, clients: Clients, settings: RequestSettings) {
     this.node = node
+    this.clients = clients
     this.settings = settings
   }
 
@@ -107,7 +111,7 @@ export class AdmittedRequest {
 
   /** Counts the request against the rate limit. @returns null if it may pass */
   limit(isSubscription: boolean): { readonly error: AccessError; readonly waitMs: number } | null {
-    const { rates } = this.#admission.node
+    const { rates } = this.#admission.clients
     const rate = isSubscription ? rates?.polls : rates?.messages
     if (rate === undefined || rate.take(this.caller.id, 0)) return null
     return { error: rate.error, waitMs: rate.waitMs(this.caller.id) }
@@ -115,27 +119,27 @@ export class AdmittedRequest {
 
   /** Counts the size of its payload, which is known only after `limit`. */
   charge(sizeBytes: number): void {
-    this.#admission.node.rates?.messages.charge(this.caller.id, sizeBytes)
+    this.#admission.clients.rates?.messages.charge(this.caller.id, sizeBytes)
   }
 
   /** Counts the further messages of a batch. They pass, and delay the caller's next request. */
   chargeMessages(count: number): void {
-    for (let i = 0; i < count; i++) this.#admission.node.rates?.messages.reserve(this.caller.id)
+    for (let i = 0; i < count; i++) this.#admission.clients.rates?.messages.reserve(this.caller.id)
   }
 
   /** Counts a pushed value. @returns the time until the next one, in ms */
   pace(): number {
-    return this.#admission.node.rates?.pushes.reserve(this.caller.id) ?? 0
+    return this.#admission.clients.rates?.pushes.reserve(this.caller.id) ?? 0
   }
 
   /** Applies the rules of a protocol. @returns the output of the schema. Rejects with {@link AccessError} */
   check(id: string, call: Call): Promise<unknown> {
-    return this.#decide(() => this.#admission.node.access.checkListed(this.caller, id, call))
+    return this.#decide(() => this.#admission.clients.access.checkListed(this.caller, id, call))
   }
 
   /** Repeats the call of `allow`, because the caller may have lost access while it waited. Rejects with {@link AccessError} */
   async recheck(id: string, call: Call): Promise<void> {
-    await this.#decide(() => this.#admission.node.access.permits(this.caller, id, call))
+    await this.#decide(() => this.#admission.clients.access.permits(this.caller, id, call))
   }
 
   #decide(check: Check): Promise<unknown> {

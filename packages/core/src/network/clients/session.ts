@@ -2,10 +2,10 @@ import type { Deadline } from '../../host/timer-queue.ts'
 import { Attempt } from '../../kernel/ask/attempt.ts'
 import type { Caller } from '../../kernel/ask/caller.ts'
 import type { LocalTarget } from '../../kernel/cell/cell-host.ts'
-import type { RemotingHost } from '../context.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
+import { firstUidOf } from '../../system/peers.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
 import type { Association } from '../peers/association.ts'
-import { firstUidOf } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { AccessError, type Call, type Check, type Relay, type Verdict } from './access.ts'
 import type { SignIn } from './sign-in.ts'
@@ -82,7 +82,7 @@ export class Session {
 
   /** Counts a message. @returns the error if it exceeds the rate limit */
   limit(isPoll: boolean, sizeBytes: number): Error | null {
-    const { rates } = this.#remoting
+    const { rates } = this.#remoting.clients
     if (rates === null) return null
     const rate = isPoll ? rates.polls : rates.messages
     const key = this.#rateKey
@@ -97,7 +97,7 @@ export class Session {
 
   /** Counts a pushed value. @returns the time until the next one, in ms */
   pace(): number {
-    return this.#remoting.rates?.pushes.reserve(this.#rateKey) ?? 0
+    return this.#remoting.clients.rates?.pushes.reserve(this.#rateKey) ?? 0
   }
 
   get #rateKey(): string {
@@ -115,7 +115,8 @@ export class Session {
   /** Applies the rules to a message. @param decided is called in the order of the client's messages */
   screen(target: LocalTarget, relay: Relay | null, sent: Call, decided: (verdict: Verdict) => void): void {
     const waiting = this.#enqueue()
-    const { taskContext, access } = this.#remoting.node
+    const { taskContext } = this.#remoting.node
+    const { access } = this.#remoting.clients
     const check: Check = () => taskContext.run(() => access.check(this.caller, target, relay, sent))
     decide(this.#remoting.node, check, (verdict) => {
       waiting.run = () => decided(this.#isRevoked ? revokedVerdict() : verdict)
@@ -131,7 +132,7 @@ export class Session {
 
   /** Makes `allow` decide again on each value for a follower, because the caller may have lost access while it waited. */
   guard(reply: RemoteReply, target: LocalTarget, relay: Relay, sent: Call): void {
-    const check = this.#remoting.node.access.recheck(this.caller, target, relay, sent)
+    const check = this.#remoting.clients.access.recheck(this.caller, target, relay, sent)
     if (check !== null)
       reply.guard = (decided) =>
         decide(
@@ -176,7 +177,7 @@ function revokedVerdict(): Verdict {
 }
 
 /** Runs a check, with the time limit of an ask. Checks run concurrently. A check that fails rejects its message. */
-export function decide(node: RemotingHost, check: Check, decided: (verdict: Verdict) => void): void {
+export function decide(node: LocalSystem, check: Check, decided: (verdict: Verdict) => void): void {
   let verdict: Verdict | Promise<Verdict>
   try {
     verdict = check()
@@ -191,7 +192,7 @@ export function decide(node: RemotingHost, check: Check, decided: (verdict: Verd
 }
 
 /** The client does not learn the cause. */
-function failedVerdict(node: RemotingHost, thrown: unknown): Verdict {
+function failedVerdict(node: LocalSystem, thrown: unknown): Verdict {
   // A stop fails the asks of the checks in progress.
   if (node.whyStopped('allow') === undefined) node.threw('"allow" or a schema in "expose" threw', thrown)
   return { error: new AccessError('ACCESS_DENIED', 'the server could not check the message; see its log', true) }

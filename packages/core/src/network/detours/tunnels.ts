@@ -86,7 +86,7 @@ export class Tunnels {
     const { runs, settings, node } = this.#remoting
     const to = runs.book.byUid(uid)
     if (to !== null && carries(to)) send(to.link!, Kind.relayed, from.peer.uid, number, step, offset, bytes)
-    else if (step === Step.knock) settings.judge?.dialOnce(uid)
+    else if (step === Step.knock) settings.judge.dialOnce?.(uid)
     else if (step === Step.frame)
       sendClose(from.link!, Kind.relayed, uid, -number, `"${node.name}" has lost its connection to the peer too`)
   }

@@ -1,10 +1,10 @@
 import { MalformedFrameError } from '../../host/errors.ts'
-import type { Caller } from '../../kernel/ask/caller.ts'
-import { type Admit, admitted, isRevoked, type Revoked } from '../clients/admission.ts'
+import type { Caller, Revoked } from '../../kernel/ask/caller.ts'
+import { type Peer, returnedUid } from '../../system/peers.ts'
+import { type Admit, admitted, isRevoked } from '../clients/admission.ts'
 import { callerHashOf, signInOf } from '../clients/sign-in.ts'
 import type { RemotingSettings } from '../context.ts'
 import type { Association } from '../peers/association.ts'
-import { type Peer, returnedUid } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import type { LinkRequest } from '../transport/transport.ts'
 import { commonFeatures, commonVersion, versionRange } from '../wire/dialect.ts'
@@ -178,7 +178,7 @@ export class Acceptor {
     const staysOut = isProven ? revokedClients.refuses(hello.uid, signIn) : revokedClients.has(hello.uid)
     if (staysOut) return refuse('denied', REVOKED)
     if (admission.revoked.some((revoked) => isRevoked(caller, revoked))) return refuse('busy', REVOKED)
-    if (this.#remoting.rates?.rejections.isEmpty(caller.id))
+    if (this.#remoting.clients.rates?.rejections.isEmpty(caller.id))
       return refuse('busy', 'this caller repeatedly exceeded its rate limit')
     const known = isProven ? runs.book.byClient(hello.uid) : null
     // Another user must not inherit the refs and the queued messages of the client.
@@ -251,10 +251,10 @@ export class Acceptor {
 
   /** This node as the sender of a hello may see it. A caller gets neither its address nor its name, which is often that of its host. */
   #selfFor({ role }: Hello): Peer {
-    const { introductions, node } = this.#remoting
+    const { introductions, clients } = this.#remoting
     const { self } = introductions
     const isCaller = role === 'client' && this.#settings.admit !== undefined
-    return isCaller ? { ...self, name: 'the server', address: node.aliasOf(self.address) } : self
+    return isCaller ? { ...self, name: 'the server', address: clients.aliasOf(self.address) } : self
   }
 
   /** The association with the sender of a hello. */

@@ -1,7 +1,7 @@
 import { toError } from '../../host/errors.ts'
 import { Attempt } from '../../kernel/ask/attempt.ts'
+import type { Peer } from '../../system/peers.ts'
 import { Association } from '../peers/association.ts'
-import type { Peer } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { type CertificateRefusal, CertificateRefusals } from '../transport/certificate-refusals.ts'
 import { RefusedError } from '../transport/link-errors.ts'
@@ -243,7 +243,7 @@ export class Dialer {
       const mutual = 'the two nodes have marked each other as down; restart the one that was paused or partitioned'
       if (!this.#isKnownStray(answer, address, known))
         this.#emitRefused(address, answer.code, isMutual ? mutual : answer.message)
-      if (answer.code === 'quarantined') this.#remoting.settings.judge?.refusedBy(answer.uid)
+      if (answer.code === 'quarantined') this.#remoting.settings.judge.refusedBy(answer.uid)
       // A balancer or a stale name may lead to another process, whose refusal says nothing about the known one.
       const isAnonymous = !answer.uid && known?.peer.address === address
       const refusing = isAnonymous ? known : this.#remoting.runs.book.byUid(answer.uid)

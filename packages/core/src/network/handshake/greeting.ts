@@ -1,6 +1,6 @@
 import type { Cbor } from '../../codec/cbor.ts'
 import { MalformedFrameError } from '../../host/errors.ts'
-import type { Peer } from '../peers/peer.ts'
+import type { Peer } from '../../system/peers.ts'
 import { ProtocolMismatchError } from '../transport/link-errors.ts'
 import {
   commonFeatures,
@@ -282,15 +282,15 @@ export function challenge(nonce: string, { min, max }: VersionRange): Challenge 
   return { troupe: 'challenge', min, max, nonce }
 }
 
-interface Identity extends Pick<Peer, 'name' | 'uid' | 'address'> {
-  readonly clientKey: string | null
-}
+type Identity = Pick<Peer, 'name' | 'uid' | 'address'>
 
 /** The settings that a node announces in its hello. */
 export interface AnnouncedSettings {
   readonly cluster: string
   /** How other nodes treat this one: a client reaches only what it was given. */
   readonly role: 'node' | 'client'
+  /** The key that the uid of a client is made of; null for a node. */
+  readonly clientKey: string | null
   /** Settings that all members must have in common, as a text; null for a node that is no member. */
   readonly rules: string | null
   /** Whether this member works with any `minMembers` in the rules of others. */
@@ -328,8 +328,7 @@ export class Introductions {
     const { versions, features, messageBytes, frameBytes } = this.dialect
     const { min, max } = versions
     const speaks = { min, max, features, messageBytes, frameBytes }
-    const { clientKey } = this.#node
-    const { cluster } = this.#settings
+    const { cluster, clientKey } = this.#settings
     const key = clientKey === null ? {} : { key: clientKey, ...(token !== undefined && { token }) }
     const rules = this.rules.announced
     const wire = sureWire === null ? {} : { wire: sureWire }

@@ -3,8 +3,8 @@ import { SystemStoppedError, toError } from '../../host/errors.ts'
 import type { Random } from '../../host/random.ts'
 import type { Cancellable, Clock } from '../../host/runtime.ts'
 import type { Deadline } from '../../host/timer-queue.ts'
+import type { Peer } from '../../system/peers.ts'
 import type { Association } from '../peers/association.ts'
-import type { Peer } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { DialError, ProtocolMismatchError, RefusedError } from '../transport/link-errors.ts'
 
@@ -133,7 +133,7 @@ export class Reconnect {
 
   /** Whether the membership decides when the peer is down. Then attempts go on after the grace period. */
   get #isJudged(): boolean {
-    return this.#remoting.settings.judge?.judges(this.#association.peer) === true
+    return this.#remoting.settings.judge.judges(this.#association.peer)
   }
 
   /** Counts down the grace period. Stalls of this node do not count, because it received nothing meanwhile. */

@@ -1,5 +1,6 @@
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
+import { encodePayload } from '../../codec/encoded.ts'
 import {
   ActorFailedError,
   describe,
@@ -27,7 +28,7 @@ import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import { packCauses, unpackCauses } from '../wire/causes.ts'
 import { Feature } from '../wire/dialect.ts'
-import { checkOfClient, chosenKey, type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
+import { checkOfClient, chosenKey, type Envelope, Kind } from '../wire/envelopes.ts'
 
 /** Says that an ask gets no answer. */
 export type Failure = Extract<Envelope, readonly [typeof Kind.failure, ...unknown[]]>
@@ -123,7 +124,7 @@ export class AnswerRoute {
 
   #shown(error: Error, { message, target }: Question): Error {
     if (this.#association.peer.role !== 'client') return error
-    return this.#remoting.node.hiddenErrors.forClient(error, `ask ${describe(message)} to ${target}`)
+    return this.#remoting.clients.hiddenErrors.forClient(error, `ask ${describe(message)} to ${target}`)
   }
 }
 

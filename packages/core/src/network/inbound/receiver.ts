@@ -248,7 +248,7 @@ export class Receiver {
     const account = typeof to === 'number' ? this.#credit.received(to, sizeBytes) : null
     const isMessage = this.#isMessage(name)
     const target = isMessage ? this.#targetOf(to) : null
-    const relay = target === null ? null : node.access.relayOf(target)
+    const relay = target === null ? null : this.#remoting.clients.access.relayOf(target)
     const isPoll = origin !== null && relay?.poll === name
     if (isOffered && account !== null) this.#credit.offerArrived(account, target)
     const drop = (objects: number): void => this.#dropped(account, isOffered, sizeBytes, objects)

@@ -3,6 +3,7 @@ import test from 'ava'
 import * as fc from 'fast-check'
 import { Cbor } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
+import { encodePayload } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../host/errors.ts'
 import { manualRuntime } from '../../host/manual.ts'
 import { TimerQueue } from '../../host/timer-queue.ts'
@@ -16,15 +17,7 @@ import { ClientLoad, CreditLedger } from '../inbound/credit.ts'
 import { Traffic } from '../peers/peer.ts'
 import { NODE_BUDGET_BYTES } from '../wire/budget.ts'
 import { LARGE_PORTIONS } from '../wire/dialect.ts'
-import {
-  type Envelope,
-  encodePayload,
-  Kind,
-  payloadOf,
-  ReceivedNames,
-  SentNames,
-  type SystemEnvelope,
-} from '../wire/envelopes.ts'
+import { type Envelope, Kind, payloadOf, ReceivedNames, SentNames, type SystemEnvelope } from '../wire/envelopes.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { ChunkSender, Reassembly } from './chunks.ts'

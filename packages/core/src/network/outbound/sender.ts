@@ -1,4 +1,4 @@
-import { type Encoded, type SharedPayload, sharedBy } from '../../codec/encoded.ts'
+import { type Encoded, encodePayload, type SharedPayload, sharedBy } from '../../codec/encoded.ts'
 import type { Deadline } from '../../host/timer-queue.ts'
 import type { PendingOffer } from '../../kernel/ask/offer.ts'
 import type { Asked, PendingAsk } from '../../kernel/ask/pending-ask.ts'
@@ -14,7 +14,6 @@ import {
   askOf,
   checkOfClient,
   type Envelope,
-  encodePayload,
   Kind,
   type OnlyReads,
   type SystemEnvelope,

@@ -1,5 +1,6 @@
 import { MalformedFrameError } from '../../host/errors.ts'
 import type { DeadLetterReason } from '../../kernel/actor/dead-letter.ts'
+import type { Peer } from '../../system/peers.ts'
 import { Session } from '../clients/session.ts'
 import { Detour } from '../detours/detour.ts'
 import type { Connection } from '../handshake/connection.ts'
@@ -14,7 +15,6 @@ import { CLIENT_BUDGET_BYTES, NODE_BUDGET_BYTES, TRIFLE_BYTES } from '../wire/bu
 import { DIALECT, LARGE_PORTIONS, NODE_FEATURES, SMALL_PORTIONS } from '../wire/dialect.ts'
 import { IdleClosing } from './idle.ts'
 import { LinkHistory, OpenLink } from './link.ts'
-import type { Peer } from './peer.ts'
 import { PeerScope } from './scope.ts'
 import { RemoteWatches } from './watches.ts'
 

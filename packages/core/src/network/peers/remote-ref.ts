@@ -58,7 +58,7 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   /** The error as this actor may see it. @param subject names its source in the log */
   errorFor(error: Error, subject: string): Error {
-    return this.isOfClient ? this.#remoting.node.hiddenErrors.forClient(error, subject) : error
+    return this.isOfClient ? this.#remoting.clients.hiddenErrors.forClient(error, subject) : error
   }
 
   get timers(): TimerQueue {

@@ -1,10 +1,10 @@
 import type { Cancellable } from '../../host/runtime.ts'
+import { firstUidOf, type Peer } from '../../system/peers.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
 import { DialBackoff, Reconnect } from '../handshake/retry.ts'
 import type { Remoting } from '../remoting.ts'
 import { Association } from './association.ts'
-import { firstUidOf, type Peer } from './peer.ts'
 
 /** How long a node waits for a goodbye, in ms: for those of its peers when it stops, or for that of a member which others have seen stop. */
 export const GOODBYE_MS = 500

@@ -2,9 +2,9 @@ import { errorLeaving, type NoteRef, piecesLeaving, type RefParts } from '../../
 import type { RefEncoder } from '../../codec/forms.ts'
 import type { ActorRef, AnyRef } from '../../kernel/actor/ref.ts'
 import type { LocalTarget } from '../../kernel/cell/cell-host.ts'
+import { firstUidOf, type Peer } from '../../system/peers.ts'
 import type { RemotingContext } from '../context.ts'
 import type { To } from '../wire/envelopes.ts'
-import { firstUidOf, type Peer } from './peer.ts'
 
 /** The uid of no actor. Messages to a ref with it are dead letters. */
 export const NOBODY: number = -1
@@ -33,7 +33,7 @@ export class PeerScope implements RefEncoder {
     this.#peer = peer
     this.#given = peer.role === 'client' ? (this.#given ?? new GivenRefs(peer.uid)) : null
     if (this.#given === null) return
-    const { access, aliasOf, hiddenErrors } = this.#remoting.node
+    const { access, aliasOf, hiddenErrors } = this.#remoting.clients
     this.#given.note.noteError = hiddenErrors.messageInValue
     if (access.hasCallers) this.#given.note.aliasOf = aliasOf
   }

@@ -23,11 +23,6 @@ export const POLL_MS = 10
 /** Fewer sent bytes are no progress, because heartbeats count too. */
 export const PROGRESS_BYTES: number = 16 * 1024
 
-/** The warning about a tell that is dropped after it was accepted, or that exceeds a budget. */
-export function lossWarning(reason: string, target: string, name: string): string {
-  return `"${name.slice(0, 64)}" to ${target} is a dead letter (${reason}); see docs/errors.md#dead-letters`
-}
-
 /** The warning of a stop whose time is over. Messages in flight are no dead letters, because they may have arrived. */
 export function unfinishedWarning(peer: string): string {
   return `the last messages to ${peer} may be lost; raise stopTimeoutMs`

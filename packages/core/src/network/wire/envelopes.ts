@@ -1,7 +1,6 @@
-import type { Cbor, NoteRef } from '../../codec/cbor.ts'
-import { type Encoded, encodedOnce } from '../../codec/encoded.ts'
+import type { Encoded } from '../../codec/encoded.ts'
 import { checkDecodable, FEW_NUMBERS_BYTES, MAX_MESSAGE_BYTES } from '../../codec/well-formed.ts'
-import { FrameTooLargeError, MalformedFrameError } from '../../host/errors.ts'
+import { MalformedFrameError } from '../../host/errors.ts'
 
 /** The versions of the wire protocol that this node speaks, both ends included. */
 export const PROTOCOL_VERSIONS = { min: 1, max: 1 } as const
@@ -140,27 +139,6 @@ export type SystemEnvelope =
 
 /** Approximate size of an envelope without its payload, in bytes. */
 export const ENVELOPE_BYTES = 12
-
-/**
- * @param note called for each ref in the payload
- * @param maxBytes the largest message that the receiver accepts
- * @throws {NotSerializableError | FrameTooLargeError}
- */
-export function encodePayload(
-  cbor: Cbor,
-  payload: unknown,
-  name: string,
-  note: NoteRef | null = null,
-  maxBytes: number = MAX_MESSAGE_BYTES,
-): Encoded {
-  const encoded =
-    encodedOnce(cbor, payload, name, note) ??
-    (note === null ? cbor.encodePart(payload, name, maxBytes) : cbor.encodePartNoting(payload, name, note, maxBytes))
-  // A character takes at most 3 bytes.
-  const sizeBytes = encoded.end - encoded.start + 3 * name.length
-  if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
-  return encoded
-}
 
 /** Applies the limits of clients to a payload that a client sends. @throws {NotSerializableError} */
 export function checkOfClient({ bytes, start, end }: Encoded, name: string): void {

@@ -1,7 +1,6 @@
 import type { ActorSystem, Logger, Member } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal/kernel'
-import { bootstrapVotes } from '@troupe/core/internal/network'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { bootstrapVotes, networkOf } from '@troupe/core/internal/network'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import { firstMap, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
 import { type Catalog, catalog, type StoredType } from '../folder/catalog.ts'
@@ -308,7 +307,7 @@ export class Bootstrap {
     const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
     if (holders[0]?.uid !== uid || !this.#isNew(hosts) || !this.#areEnoughHolders(holders, hosts)) return null
-    if (holders.length === 1 && internalsOf(this.#system).census()?.awaitsDialers) return null
+    if (holders.length === 1 && networkOf(this.#system).census()?.awaitsDialers) return null
     const witnesses = this.#countsPromises ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
     if (!this.#areEnough([...joined, ...witnesses], counted)) return null
     // An id is never reused, although the same run may create the keyspace again after its deletion.

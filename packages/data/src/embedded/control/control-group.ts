@@ -1,5 +1,6 @@
 import type { ActorSystem, AskOptions, Context, Ref } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
@@ -135,7 +136,7 @@ export class ControlledViews implements ViewStore {
 
   /** A request takes a round trip to the leader, and one from there to a quorum. */
   get #options(): AskOptions {
-    return { timeoutMs: TIMEOUT_MS + 2 * internalsOf(this.#system).lagMs }
+    return { timeoutMs: TIMEOUT_MS + 2 * networkOf(this.#system).lagMs }
   }
 
   get #control(): ControlClient {

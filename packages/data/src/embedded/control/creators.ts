@@ -1,6 +1,6 @@
 import { type ActorSystem, type Extension, extension, type Member } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal/kernel'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { WorkerWitness } from '../folder/witness.ts'
 import { liveMembers } from './hosts.ts'
 
@@ -29,7 +29,7 @@ export class Creators {
     const { members, uid: own, clock } = this.#system
     const plain = new Set<string>()
     const workers = new Set<string>()
-    const census = internalsOf(this.#system).census()
+    const census = networkOf(this.#system).census()
     const nowMs = clock.now()
     if (census === null) return { plain, workers }
     this.#seenMs = new Map(members.map(({ uid }) => [uid, this.#seenMs.get(uid) ?? nowMs]))

@@ -1,5 +1,5 @@
 import type { ActorSystem, Context } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { groupName, nodesOf } from '../../shards/shard-map.ts'
 import { Bootstrap } from '../control/bootstrap.ts'
 import { ControlledViews, MapEditor } from '../control/control-group.ts'
@@ -49,7 +49,7 @@ export class HostNode {
     system.extension(nodeWitness).hasOpened ||= !options.isKept
     this.identity = new Identity(system, options)
     this.map = new LocalMap(ctx, this.identity, (map) => {
-      if (nodesOf(map).has(this.identity.node)) internalsOf(system).declareStore(true)
+      if (nodesOf(map).has(this.identity.node)) networkOf(system).declareStore(true)
       this.replicas.follow(map, this.identity.node)
       this.editor.connect(groupName(options.name, map, 0))
     })

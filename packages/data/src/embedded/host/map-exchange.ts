@@ -1,5 +1,5 @@
 import type { Ref } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { KeyspaceOptionsError } from '../../rows/errors.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { describeOutdated, hasJoinedBefore, isOutdatedHost } from '../../shards/versions.ts'
@@ -75,7 +75,7 @@ export class MapExchange {
     const what = describeOutdated(options, name)
     if (!hasJoinedBefore(system, uid)) return void this.#startup.refuse(new KeyspaceOptionsError(what))
     system.log.error(`${what}. That node has joined later, and is marked as down`)
-    internalsOf(system).declareDown(uid)
+    networkOf(system).declareDown(uid)
   }
 
   /** Adopts a newer map, and sends it to the other hosts if this one leads. */

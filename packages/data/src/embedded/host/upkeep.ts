@@ -1,5 +1,6 @@
 import type { Deferred } from '@troupe/core'
-import { internalsOf, logRetry } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
+import { logRetry } from '@troupe/core/internal/operations'
 import { titleOf } from '../../rows/errors.ts'
 import {
   type Group,
@@ -153,7 +154,7 @@ export class Upkeep {
     const { system, options, bootstrap } = this.#node
     const first = bootstrap.propose(hosts)
     if (first === null) return
-    if (internalsOf(system).missesSeeds)
+    if (networkOf(system).missesSeeds)
       system.log.warn(
         `${titleOf(options)} is created on this node alone, because none of its seeds has responded; ` +
           'if the cluster already exists, this is a separate copy, so set membership.minMembers',

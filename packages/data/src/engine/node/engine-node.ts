@@ -8,7 +8,7 @@ import {
   protocol,
 } from '@troupe/core'
 import { type ActorRef, NameTakenError } from '@troupe/core/internal/kernel'
-import { Deferrals } from '@troupe/core/internal/network'
+import { Deferrals, networkOf } from '@troupe/core/internal/network'
 import { internalsOf, logRetry, statusParts } from '@troupe/core/internal/operations'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
@@ -123,7 +123,7 @@ export class EngineNode {
     const taken = this.spaces.get(name)
     if (taken !== undefined) throw new NameTakenError(titleOf(taken))
     this.spaces.set(name, space)
-    internalsOf(system).declareStore(holdsData)
+    networkOf(system).declareStore(holdsData)
     stopWithCluster(system)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => space.view(), whyNotReady })
     void this.refresh()

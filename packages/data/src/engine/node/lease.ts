@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { type ClusterClock, clusterClockOf } from '@troupe/strategies/internal'
 import { type ClusterRelease, clusterRelease } from '../../shards/cluster-release.ts'
 import { type Breakers, breakersOf } from '../breakers.ts'
@@ -41,7 +41,7 @@ export class Lease {
   constructor(system: ActorSystem, engine: Engine) {
     this.system = system
     this.engine = engine
-    this.hasTable = internalsOf(system).hasMemberTable
+    this.hasTable = networkOf(system).hasMemberTable
     this.clock = clusterClockOf(system)
     this.breakers = breakersOf(system, engine)
     this.release = system.extension(clusterRelease)

@@ -1,5 +1,5 @@
 import type { ActorSystem, Member, Peer } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { isOutdatedPeer } from '../../shards/versions.ts'
 import type { Engine, Leases, NodeLease } from '../engine.ts'
 import { type LoadReport, reportIn } from '../placement/load-report.ts'
@@ -47,7 +47,7 @@ export class Peers {
   constructor(system: ActorSystem, engine: Engine) {
     this.#system = system
     this.#engine = engine
-    this.#hasTable = internalsOf(system).hasMemberTable
+    this.#hasTable = networkOf(system).hasMemberTable
     this.#connectedMs = system.clock.now()
     for (const peer of system.peers) this.#checkVersion(peer)
     system.events.subscribe((event) => {

@@ -4,8 +4,9 @@
  * The record is a row of `troupe_registrations` with an empty uid and version 0. So it needs no DDL, and no release reads it as a
  * registration or deletes it.
  */
+
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf } from '@troupe/core/internal/operations'
+import { networkOf } from '@troupe/core/internal/network'
 import { EngineError } from '../../rows/errors.ts'
 import type { Queries } from './queries.ts'
 
@@ -33,7 +34,7 @@ export class SchemaOwner {
     this.#schema = schema
     this.#title = title
     this.#project = project
-    const { cluster, secrets } = internalsOf(system).credentials
+    const { cluster, secrets } = networkOf(system).credentials
     const isAnonymous = cluster === 'default' && secrets.length === 0
     this.#own = { cluster, secrets, ...(isAnonymous && { project }) }
   }

@@ -1,6 +1,7 @@
 import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
 import type { ActorRef } from '@troupe/core/internal/kernel'
 import type { Relay } from '@troupe/core/internal/network'
+import { type Access, networkOf } from '@troupe/core/internal/network'
 import { Carrier } from '@troupe/core/internal/operations'
 import { localData } from '../../local/local-data.ts'
 import { EntityCodec } from '../format/codec.ts'
@@ -32,6 +33,7 @@ export interface JoinedType {
 /** The entity types of one node. It resolves the paths of entities for the runtime. */
 export class EntityTypes {
   readonly system: ActorSystem
+  readonly access: Access
   readonly carrier: Carrier
   readonly codec: EntityCodec
   /** By name. */
@@ -45,9 +47,10 @@ export class EntityTypes {
   constructor(system: ActorSystem) {
     this.system = system
     this.#holds = system.extension(localData).holds
+    this.access = networkOf(system).clients.access
     this.carrier = new Carrier(system)
     this.codec = new EntityCodec(this.carrier)
-    this.carrier.access.relayOf = ({ ref, path }) => this.#relayOf(ref, path)
+    this.access.relayOf = ({ ref, path }) => this.#relayOf(ref, path)
     // A ref to a type that this node has not joined is still valid data, because a newer program may have saved it.
     this.carrier.clusterRefs.add('entities', {
       refTo: (path) => {

@@ -22,7 +22,7 @@ type ExposedRequest = ClientRequest & Pick<FacadeRequest, 'fingerprint' | 'signa
 /** @returns null unless `expose` has rules for the type */
 export function exposedType(system: ActorSystem, name: string): ExposedType | null {
   const types = entityTypesOf(system)
-  return types.carrier.access.rulesFor(gateOf(name).id) === null ? null : new ExposedType(types, name)
+  return types.access.rulesFor(gateOf(name).id) === null ? null : new ExposedType(types, name)
 }
 
 /** An entity type as clients use it, over WebSockets and over HTTP. It handles the messages that have passed the rules. */
@@ -40,7 +40,7 @@ export class ExposedType {
 
   /** Null unless the entities belong to a workflow or a queue. A reload can replace it. */
   get facade(): Facade | null {
-    return this.#types.carrier.access.rulesFor(this.id)?.facade ?? null
+    return this.#types.access.rulesFor(this.id)?.facade ?? null
   }
 
   /** Null until this node has joined the type. */
@@ -49,7 +49,7 @@ export class ExposedType {
   }
 
   isListed(message: string): boolean {
-    return this.#types.carrier.access.rulesFor(this.id)?.messages.has(message) === true
+    return this.#types.access.rulesFor(this.id)?.messages.has(message) === true
   }
 
   /** Asks in the name of a caller. */

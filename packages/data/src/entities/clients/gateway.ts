@@ -73,7 +73,7 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
 
 /** Keeps the gateway registered for the messages that `expose` lists. A reload of a shared system can change them. */
 function announceExposure(ctx: Context<EntityGate>, types: EntityTypes, type: string): void {
-  const { access } = types.carrier
+  const { access } = types
   const { registry } = internalsOf(types.system)
   let announced: readonly string[] = []
   const announce = (): void => {

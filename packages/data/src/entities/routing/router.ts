@@ -7,8 +7,8 @@ import {
   type Origin,
   type PendingAsk,
 } from '@troupe/core/internal/kernel'
-import { firstUidOf } from '@troupe/core/internal/network'
-import { type Carrier, internalsOf } from '@troupe/core/internal/operations'
+import { firstUidOf, networkOf } from '@troupe/core/internal/network'
+import type { Carrier } from '@troupe/core/internal/operations'
 import { localData } from '../../local/local-data.ts'
 import { assert } from '../../rows/errors.ts'
 import { RequestMeter } from '../../shards/meters.ts'
@@ -214,10 +214,10 @@ export class Router {
   linkTrouble({ claim }: Route): string | null {
     const owner = claim === null ? this.system.uid : nodeOf(claim.region)
     const isEmbedded = this.system.extension(localData).engine === null
-    if (owner !== this.system.uid) return internalsOf(this.system).linkTrouble(owner)
+    if (owner !== this.system.uid) return networkOf(this.system).linkTrouble(owner)
     // If the storage answers, a slow handler is the cause, whatever happens to the links.
     const isWaiting = claim === null || (isEmbedded && (this.storageWaitMs(claim.shard) ?? Infinity) >= STORAGE_MS)
-    return isWaiting ? internalsOf(this.system).linkTrouble() : null
+    return isWaiting ? networkOf(this.system).linkTrouble() : null
   }
 
   // The way back

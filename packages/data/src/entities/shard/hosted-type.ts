@@ -97,7 +97,7 @@ export class HostedType {
   /** Whether the typed HTTP client, or a handler, may have asked its entities. Workflows and queues save no data in such replies. */
   get mayHaveAutomaticReplies(): boolean {
     if (!this.runsUsersHandlers) return false
-    return this.hasSeenAutomaticId || this.carrier.access.rulesFor(gateOf(this.name).id) !== null
+    return this.hasSeenAutomaticId || this.types.access.rulesFor(gateOf(this.name).id) !== null
   }
 
   get isStopping(): boolean {

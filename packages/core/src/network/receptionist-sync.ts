@@ -4,10 +4,10 @@ import { actor } from '../kernel/actor/actor.ts'
 import type { Actor, Context } from '../kernel/actor/context.ts'
 import { type Protocol, protocol } from '../kernel/actor/protocol.ts'
 import { type AnyRef, type Ref, remoteIdOf } from '../kernel/actor/ref.ts'
-import type { Access } from '../network/clients/access.ts'
-import { FromPeer } from '../network/peers/peer.ts'
-import { warnLimited } from './actor-log.ts'
-import type { Listing, Receptionist } from './receptionist.ts'
+import { warnLimited } from '../system/actor-log.ts'
+import type { Listing, Receptionist } from '../system/receptionist.ts'
+import type { Access } from './clients/access.ts'
+import { FromPeer } from './peers/peer.ts'
 
 /** A message about the registrations of a node. Versions count its messages to one receiver, so that gaps show. */
 interface Told {

@@ -1,10 +1,11 @@
-import { InvalidOptionError } from '../host/errors.ts'
-import { actor } from '../kernel/actor/actor.ts'
-import { type Protocol, protocol } from '../kernel/actor/protocol.ts'
-import type { Ref } from '../kernel/actor/ref.ts'
-import { isId, type Revoked } from '../network/clients/admission.ts'
-import type { LocalSystem } from './local-system.ts'
-import { logRetry } from './retry.ts'
+import { InvalidOptionError } from '../../host/errors.ts'
+import { actor } from '../../kernel/actor/actor.ts'
+import { type Protocol, protocol } from '../../kernel/actor/protocol.ts'
+import type { Ref } from '../../kernel/actor/ref.ts'
+import type { Revoked } from '../../kernel/ask/caller.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
+import { logRetry } from '../../system/retry.ts'
+import { isId } from './admission.ts'
 
 /** The actor of each node that admits callers. */
 interface Sessions {
