@@ -20,6 +20,7 @@ import { answersAll, hidesState, isOpaqueSubclass } from './hidden-state.ts'
 import { markedPiecesOf } from './internal-errors.ts'
 import { type KnownKey, keyChain, knownKey } from './known-texts.ts'
 import { BYTES_TAG, isBuffer, Marked, markedArrayBuffer, markedTemporal } from './marks.ts'
+import { PlainBytes } from './plain-bytes.ts'
 import { putHalves } from './text.ts'
 import { MAX_BIGINT_BYTES, MAX_DEPTH } from './well-formed.ts'
 
@@ -259,6 +260,7 @@ function writeInstance(value: object, at: number, depth: number, isJson: boolean
   if (value instanceof Uint8Array) return writeBytes(value, isBuffer(value) ? writeHead(0xc0, BYTES_TAG, at) : at)
   if (value instanceof ActorRef)
     return refs === null ? NOT_ENCODED : writeTagged(REF_TAG, refs.piecesOf(value as ActorRef<never>), at, depth)
+  if (value instanceof PlainBytes) return depth + value.depth > MAX_DEPTH ? NOT_ENCODED : writeEncoded(value, at)
   traits |= RICH
   if (ArrayBuffer.isView(value)) {
     if (maxBytes >= 0 && value.byteLength > maxBytes) giveUp(value.byteLength)
@@ -371,6 +373,15 @@ function writeBytes(value: Uint8Array, from: number): number {
   const start = writeHead(0x40, length, at)
   bytes.set(value, start)
   return start + length
+}
+
+/** @returns {@link NOT_ENCODED} for a long value, if it may not move */
+function writeEncoded({ bytes: source, start, end }: Encoded, from: number): number {
+  const length = end - start
+  if (length > MAX_BYTES && maxBytes < 0) return NOT_ENCODED
+  const at = from + length > limit ? grown(from, length) : from
+  bytes.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at)
+  return at + length
 }
 
 function writeKey({ words, bytes: { length } }: KnownKey, at: number): number {

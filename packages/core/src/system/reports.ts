@@ -11,6 +11,7 @@ import {
   type LogSink,
   loggerFor,
 } from '../kernel/actor/logger.ts'
+import { decoded } from '../kernel/actor/undecoded.ts'
 import { describeUnawaited } from '../kernel/ask/answer.ts'
 import type { Origin } from '../kernel/ask/origin.ts'
 import type { CellEvent } from '../kernel/cell/cell-host.ts'
@@ -65,7 +66,7 @@ export class Reports {
     if (origin !== null && !origin.undelivered(reason, cause)) return
     this.counters.deadLetter(reason)
     if (reason === 'unhandled' && !awaited) this.#logUnhandled(target, name)
-    this.events.emit({ type: 'dead-letter', reason, target, message: name, payload })
+    this.events.emit({ type: 'dead-letter', reason, target, message: name, payload: decoded(payload) })
   }
 
   /** The library's own messages begin with `$`. Their senders repeat them, or expect their loss with a node. */

@@ -21,12 +21,12 @@ export interface Caller {
 /** Selects the connections of a caller, or those of one of its sessions. */
 export type Revoked = { readonly id: string } | { readonly session: string }
 
-/** The origin of a tell that has a caller. Nobody waits for its answer. */
+/** The origin of a tell that has a caller, or an undecoded payload. Nobody waits for its answer. */
 export class CallerTell implements Origin {
   message: string
-  readonly caller: Caller
+  readonly caller: Caller | null
 
-  constructor(message: string, caller: Caller) {
+  constructor(message: string, caller: Caller | null) {
     this.message = message
     this.caller = caller
   }

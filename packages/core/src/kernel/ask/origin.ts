@@ -27,6 +27,8 @@ export interface Origin {
   readonly isForTell?: boolean
   /** See `markHandled`. */
   readonly isHandled?: boolean
+  /** Whether `settle` only sends its value to another node, so that the value may be `Undecoded`. */
+  readonly acceptsUndecoded?: boolean
   /** Whether the caller may abort the ask. */
   readonly isAbortable?: boolean
   /** Calls `task` if the caller aborts the ask. @returns removes the task */

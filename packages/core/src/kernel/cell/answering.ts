@@ -2,9 +2,10 @@
 import { NoMessageError, StaleContextError } from '../../host/errors.ts'
 import { Forwarded } from '../actor/protocol.ts'
 import { type ActorRef, type AnyRef, asActorRef } from '../actor/ref.ts'
+import { Undecoded } from '../actor/undecoded.ts'
 import { callerOf, tellBy } from '../ask/caller.ts'
 import type { EndedMessage } from '../ask/late-answers.ts'
-import { type Envelope, nameOf } from '../ask/origin.ts'
+import { type Envelope, nameOf, type Origin } from '../ask/origin.ts'
 import { markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import { expectForwarded } from './finishing.ts'
@@ -59,5 +60,13 @@ function passOn(cell: Cell, message: Message, to: ActorRef<never>, name: string 
   // The other actor takes over an ask. A timer or notice of this actor becomes a plain message there.
   const origin = taken?.remainingMs() == null ? tellBy(callerOf(envelope), sentName) : taken
   if (origin?.isHandled === true && to instanceof LocalRef) expectForwarded(to)
-  to.deliver(sentName, name === undefined ? message.payload : payload, origin)
+  const sent = name === undefined ? message.payload : payload
+  const mustDecode = sent instanceof Undecoded && !acceptsUndecoded(to, sentName, origin)
+  to.deliver(sentName, mustDecode ? sent.decode() : sent, origin)
+}
+
+function acceptsUndecoded(to: ActorRef<never>, name: string, origin: Origin | null): boolean {
+  if (!(to instanceof LocalRef)) return 'acceptsUndecoded' in to && to.acceptsUndecoded === true
+  // A subclass may read the payload before it queues the message.
+  return origin !== null && to.constructor === LocalRef && to.target.acceptsUndecoded?.(name) === true
 }

@@ -128,6 +128,8 @@ export interface LocalTarget {
   readonly taken: number
   /** @returns false if the mailbox rejected the message */
   enqueue(envelope: Envelope, payload: unknown): boolean
+  /** Whether a message with an origin may have an `Undecoded` payload. */
+  acceptsUndecoded?(name: string): boolean
   /** Queues a message if the mailbox has room and no offer is waiting. @returns null, or the reason for the rejection */
   offer(envelope: Envelope, payload: unknown): OfferFailureReason | 'full' | null
   /** Queues the message of `offer` as soon as there is room for it and all who came before have had theirs. */

@@ -4,6 +4,7 @@ import type { Deadline } from '../../host/timer-queue.ts'
 import type { AnyActor } from '../actor/context.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { AnySpawnOptions } from '../actor/spawn-options.ts'
+import { Undecoded } from '../actor/undecoded.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import { answerWith } from '../ask/late-answers.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
@@ -21,7 +22,7 @@ import { RESTARTING, RUNNING, STARTING, STOPPED, STOPPING } from '../supervision
 import type { CellHost, LocalTarget } from './cell-host.ts'
 import { Children } from './children.ts'
 import { isLostAtStop } from './finishing.ts'
-import { callHandler, type HandlerTable, NO_HANDLERS, NO_NAME, noHandler } from './handler-table.ts'
+import { callHandler, type HandlerTable, ignoresPayload, NO_HANDLERS, NO_NAME, noHandler } from './handler-table.ts'
 import { Incarnation } from './incarnation.ts'
 import { type Ending, Life } from './life.ts'
 import * as lifecycle from './lifecycle.ts'
@@ -181,6 +182,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
     const { dispatcher } = this
     const name = origin.message
+    // The actor may have another handler than at the arrival of the message.
+    if (payload instanceof Undecoded && !ignoresPayload(this, name)) payload = payload.decode()
     dispatcher.envelope = origin
     dispatcher.payload = payload
     this.origin = origin
@@ -245,6 +248,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   get taken(): number {
     return this.waiting?.taken ?? 0
+  }
+
+  /** Hooks, tracers and a mailbox of the program would see the payload. Interleaved messages do not pass `handleAdmitted`. */
+  acceptsUndecoded(name: string): boolean {
+    if (!ignoresPayload(this, name) || this.host.hooks !== null || this.host.tracing !== null) return false
+    return this.interleavedNames === null && this.options.mailbox === undefined
   }
 
   offer(envelope: Envelope, payload: unknown): 'full' | 'stopping' | 'stopped' | null {

@@ -63,6 +63,27 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
   return undefined
 }
 
+/** Whether the handler of a message cannot read its payload, like `() => ctx.forward(target)`. False until the handler is cached. */
+export function ignoresPayload({ firstName, firstHandler, waiting }: Cell, name: string): boolean {
+  if (name === firstName) return takesNoArguments(firstHandler)
+  const at = waiting === null ? -1 : waiting.otherHandlers.indexOf(name)
+  return at >= 0 && takesNoArguments(waiting!.otherHandlers[at + 1] as Handler)
+}
+
+const withoutArguments = new WeakMap<Handler, boolean>()
+
+/** A length of 0 is not enough: a function may have a rest parameter or a default, read `arguments`, or be bound. */
+function takesNoArguments(handler: Handler): boolean {
+  if (handler.length > 0) return false
+  let takesNone = withoutArguments.get(handler)
+  if (takesNone === undefined) {
+    const source = Function.prototype.toString.call(handler)
+    takesNone = /^[\w$\s]*\(\s*\)/.test(source) && !/arguments|eval|\[native code]/.test(source)
+    withoutArguments.set(handler, takesNone)
+  }
+  return takesNone
+}
+
 function callFollowed(cell: Cell, handler: NonNullable<HandlerTable[string]>, ...args: readonly unknown[]): unknown {
   return followHandler(cell, () => handler.call(cell.handlers, ...args))
 }

@@ -2,6 +2,7 @@ import type { TerminationReason } from '../../host/errors.ts'
 import { MailboxFullError, toError, UnexpectedStopError } from '../../host/errors.ts'
 import { CHILD_FAILED, type ChildFailed } from '../actor/protocol.ts'
 import { threadLoadOf } from '../actor/threading.ts'
+import { decoded } from '../actor/undecoded.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import { isTold } from '../ask/caller.ts'
 import { endAsksOf } from '../ask/nested-ask.ts'
@@ -446,7 +447,12 @@ function discardOne(cell: Cell, envelope: Envelope, payload: unknown): void {
   const { onUndelivered } = cell.options
   try {
     if (onUndelivered !== undefined && isTold(envelope))
-      return void onUndelivered({ reason: 'stopped', target: cell.path, message: nameOf(envelope), payload })
+      return void onUndelivered({
+        reason: 'stopped',
+        target: cell.path,
+        message: nameOf(envelope),
+        payload: decoded(payload),
+      })
   } catch (thrown) {
     cell.host.logger(cell.path).error('onUndelivered threw', toError(thrown))
   }

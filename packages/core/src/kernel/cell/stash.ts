@@ -2,6 +2,7 @@ import { NoMessageError, StashFullError } from '../../host/errors.ts'
 import type { Clock } from '../../host/runtime.ts'
 import { DEFAULT_ACTOR_OPTIONS } from '../actor/actor.ts'
 import type { DeadLetterReason } from '../actor/dead-letter.ts'
+import { decoded } from '../actor/undecoded.ts'
 import { type Caller, callerOf, tellBy } from '../ask/caller.ts'
 import { type Envelope, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
@@ -26,7 +27,7 @@ export function stash(cell: Cell, message: Message, scope: { readonly live: bool
   message.origin = null
   const { ownWaiting } = cell
   ownWaiting.stash ??= new Stash()
-  ownWaiting.stash.messages.push(cell.host.tracing?.queued(stashed, cell) ?? stashed, message.payload)
+  ownWaiting.stash.messages.push(cell.host.tracing?.queued(stashed, cell) ?? stashed, decoded(message.payload))
 }
 
 /** The current message was stashed, and must not be stashed twice. */

@@ -207,6 +207,10 @@ export class RemoteReply implements Origin, AskLoad, Question {
     return this.#onAborted !== null
   }
 
+  get acceptsUndecoded(): boolean {
+    return this.guard === null
+  }
+
   allowAbort(): void {
     this.#onAborted = new AbortTasks()
   }

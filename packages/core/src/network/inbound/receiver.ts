@@ -1,4 +1,5 @@
 import type { Encoded } from '../../codec/encoded.ts'
+import { MIN_UNDECODED_BYTES, type PlainBytes, plainBytesOf } from '../../codec/plain-bytes.ts'
 import { MalformedFrameError } from '../../host/errors.ts'
 import type { DeadLetterReason } from '../../kernel/actor/dead-letter.ts'
 import { type Caller, CallerTell } from '../../kernel/ask/caller.ts'
@@ -88,12 +89,8 @@ export class Receiver {
         return void this.#deliver(envelope[1], envelope[2], envelope[3], null, true)
       case Kind.ask:
         return void this.#ask(envelope, link)
-      case Kind.reply: {
-        const pending = sender.askOf(envelope[1])
-        return void pending?.settle(
-          this.#remoting.cbor.decodePart(envelope[2], this.#scope.resolveRef, this.#scope.isStranger),
-        )
-      }
+      case Kind.reply:
+        return void this.#reply(sender.askOf(envelope[1]), envelope[2])
       case Kind.failure: {
         const pending = sender.askOf(envelope[1])
         if (pending) failFromWire(pending, pending.targetInCause, envelope)
@@ -164,6 +161,21 @@ export class Receiver {
     else session.inOrder(task)
   }
 
+  #reply(pending: Origin | null, encoded: Encoded): void {
+    if (pending === null) return
+    const { isStranger, resolveRef } = this.#scope
+    const plain = pending.acceptsUndecoded === true && !isStranger ? plainBytesOf(encoded) : null
+    pending.settle(plain ?? this.#remoting.cbor.decodePart(encoded, resolveRef, isStranger))
+  }
+
+  /** The payload of a member in its bytes, if its actor does not read it. */
+  #undecoded(to: To, name: string, encoded: Encoded): PlainBytes | null {
+    if (encoded.end - encoded.start < MIN_UNDECODED_BYTES || typeof to !== 'number' || this.#scope.isStranger)
+      return null
+    if (this.#targetOf(to)?.acceptsUndecoded?.(name) !== true) return null
+    return plainBytesOf(encoded)?.compacted() ?? null
+  }
+
   #ask(envelope: Extract<Envelope, readonly [typeof Kind.ask, ...unknown[]]>, link: OpenLink): void {
     const [, to, name, encoded, correlation, ttlMs, contexts] = envelope
     const { clock } = this.#remoting.node.runtime
@@ -190,11 +202,12 @@ export class Receiver {
     const { session } = this.#association
     if (origin !== null || typeof to === 'number') traffic.received++
     if (session !== null) return void this.#screen(session, to, name, encoded, origin, isOffered)
-    let payload = cbor.decodePart(encoded, this.#scope.resolveRef, this.#scope.isStranger)
-    const { objects } = cbor
+    const plain = isOffered ? null : this.#undecoded(to, name, encoded)
+    let payload = plain ?? cbor.decodePart(encoded, this.#scope.resolveRef, this.#scope.isStranger)
+    const { objects } = plain ?? cbor
     const sizeBytes = encoded.end - encoded.start
     const account = typeof to === 'number' ? this.#credit.received(to, sizeBytes) : null
-    let sent: LocalEnvelope = origin ?? name
+    let sent: LocalEnvelope = origin ?? (plain === null ? name : new CallerTell(name, null))
     // Strangers may neither name a caller nor fill the records of traces.
     const trusted = contexts === undefined || this.#scope.isStranger ? undefined : contexts
     if (trusted !== undefined && origin !== null) origin.heldLimits = heldLimitsIn(trusted)

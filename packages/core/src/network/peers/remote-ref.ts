@@ -82,6 +82,10 @@ export class RemoteRef<P> extends ActorRef<P> {
     return true
   }
 
+  get acceptsUndecoded(): boolean {
+    return this.#remoting.node.hooks === null
+  }
+
   /** Whether a message to it waits on this node, so that one to another actor could overtake it. */
   get hasUnsent(): boolean {
     return this.#known?.sender.hasUnsentTo(this.uid) === true
@@ -292,6 +296,10 @@ class RelayedAsk extends PendingAsk {
 
   override get heldLimits(): readonly number[] | null {
     return loadOf(this.#origin)?.heldLimits ?? null
+  }
+
+  get acceptsUndecoded(): boolean {
+    return this.#origin.acceptsUndecoded === true
   }
 
   protected override succeedWith(value: unknown): void {
