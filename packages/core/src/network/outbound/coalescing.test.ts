@@ -40,6 +40,20 @@ test('the first message of an iteration leaves immediately, and the others at it
   t.deepEqual(noted, [1, 2, 3, 4])
 })
 
+test('in a busy time a batch waits for the rest of its iteration, until that has taken long', async (t) => {
+  const { world, ref, noted, tell, endIteration } = await connected()
+  ref.tell('note', 1)
+  await tell(2, 3)
+  t.deepEqual(noted, [])
+  await world.time.advance(5)
+  await endIteration()
+  t.deepEqual(noted, [1, 2, 3])
+
+  ref.tell('note', 4)
+  await tell(5)
+  t.deepEqual(noted, [1, 2, 3, 4, 5])
+})
+
 test('lone asks neither wait for the end of an iteration nor schedule it', async (t) => {
   const { world, ref, tasks, endIteration } = await connected()
   for (let i = 0; i < 5; i++) {

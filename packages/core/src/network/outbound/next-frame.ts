@@ -68,6 +68,11 @@ export class NextFrame {
     return this.#open === null ? 0 : this.#open.frame.sizeBytes
   }
 
+  /** The messages and answers in the next frame. */
+  get messages(): number {
+    return this.#open === null ? 0 : this.#open.messages
+  }
+
   /** Whether the next frame is empty. */
   get isEmpty(): boolean {
     return this.#open === null
@@ -176,6 +181,7 @@ interface Ask {
  */
 export class OpenFrame {
   readonly frame: FrameWriter = new FrameWriter()
+  messages = 0
   readonly #runs: Run[] = []
   #last: Run | null = null
   #asks: Ask[] = []
@@ -231,6 +237,7 @@ export class OpenFrame {
       frame.number(correlation)
       this.#asks.push({ pending, leftMsAt: frame.number(leftMs) })
     }
+    this.messages++
     const last = this.#last
     if (last !== null && last.target === target) last.messages++
     else {
@@ -243,6 +250,7 @@ export class OpenFrame {
   /** Writes the answer to `question`. @returns false if it has to be queued */
   reply(correlation: number, value: unknown, mostBytes: number, question: Question): boolean {
     if (this.frame.message(3, Kind.reply, correlation, -1, value, mostBytes) < 0) return false
+    this.messages++
     this.#questions.push(question)
     return true
   }
@@ -281,6 +289,7 @@ export class OpenFrame {
   }
 
   #forget(): void {
+    this.messages = 0
     this.#last = null
     if (this.#runs.length > 0) this.#runs.length = 0
     if (this.#asks.length > 0) this.#asks = []

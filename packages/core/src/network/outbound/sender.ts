@@ -515,7 +515,7 @@ export class Sender {
 
   readonly #flushAtEnd = (): void => {
     this.#isFlushing = false
-    if (!this.coalescer.holds()) this.#flush()
+    if (!this.coalescer.holds(this.#nextFrame.messages > 1)) this.#flush()
   }
 
   #flush(): void {
