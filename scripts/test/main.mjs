@@ -74,6 +74,8 @@ if (problem !== null) {
 if (retry) rejectStaleRepeats()
 
 const costLog = costs && process.platform === 'linux' ? createCostLog() : ''
+/** Saves each thread and process of the tests up to a second, in which it would strip and compile the sources. It blurs coverage. */
+const compileCache = process.env.NODE_V8_COVERAGE ? {} : { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') }
 const isTerminal = process.stdout.isTTY === true
 const counts = { passed: 0, failed: 0, slow: 0, pending: 0, timedOut: 0, repeated: 0, flaky: 0 }
 const skippedTitles = []
@@ -100,6 +102,7 @@ function start(args, stdout) {
     stdio: ['inherit', stdout, 'inherit'],
     // Read by ava.config.mjs, scripts/test/setup.mjs, and slow-suite.ts and costs.ts in packages/test-tools.
     env: {
+      ...compileCache,
       ...process.env,
       TROUPE_TEST_FOLDER: folder,
       TROUPE_TEST_COSTS: costLog,
