@@ -17,14 +17,14 @@ interface Hooks {
 }
 
 interface Storage {
-  run<T>(store: unknown, task: () => T): T
+  run<T, A extends unknown[]>(store: unknown, task: (...args: A) => T, ...args: A): T
   enterWith(store: unknown): void
   getStore(): unknown
   disable(): void
 }
 
 interface Resource {
-  runInAsyncScope<T>(task: () => T): T
+  runInAsyncScope<T, A extends unknown[]>(task: (...args: A) => T, self?: undefined, ...args: A): T
   emitDestroy(): void
 }
 
@@ -127,19 +127,32 @@ export class ContextValue<V> {
 
   /** An `enterWith` of the task does not reach the caller. That way takes 0.1 µs, and `AsyncLocalStorage.run` 0.4. */
   run<T>(value: V, task: () => T): T {
+    return this.call(value, callTask<T>, task, undefined)
+  }
+
+  /** The same with arguments, so that a handler needs no closure. */
+  call<T, A, B>(value: V, task: Task<V, A, B, T>, a: A, b: B): T {
     const storage = this.#storage
-    if (storage === undefined) return task()
+    if (storage === undefined) return task(value, a, b)
     const { isChanged, isSuspended } = asyncContext
     try {
-      if (isSuspended) return storage.run(value, task)
-      return runContained(() => {
-        storage.enterWith(value)
-        return task()
-      })
+      if (isSuspended) return storage.run(value, task, value, a, b)
+      return newResource().runInAsyncScope(enterAndCall<V, A, B, T>, undefined, storage, value, task, a, b)
     } finally {
       asyncContext.isChanged = isChanged
     }
   }
+}
+
+type Task<V, A, B, T> = (value: V, a: A, b: B) => T
+
+function enterAndCall<V, A, B, T>(storage: Storage, value: V, task: Task<V, A, B, T>, a: A, b: B): T {
+  storage.enterWith(value)
+  return task(value, a, b)
+}
+
+function callTask<T>(_value: unknown, task: () => T): T {
+  return task()
 }
 
 /** Calls `task` without the caller's `AsyncLocalStorage` values and `Scope`. An `enterWith` of the task does not reach the caller. */

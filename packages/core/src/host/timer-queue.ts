@@ -64,8 +64,9 @@ export class TimerQueue {
   readonly #scheduler: Scheduler
   /** The one that expires next is the first: none expires before its parent, at half its place. */
   readonly #heap: Deadline[] = []
-  /** Tasks whose timeouts have not started. */
-  readonly #lazy: LazyTimeout[] = []
+  /** The first `#lazyCount` are tasks whose timeouts have not started. An array that is emptied would allocate again in each slice. */
+  readonly #lazy: (LazyTimeout | null)[] = []
+  #lazyCount = 0
   #sequence = 0
   /** The shortest of those delays. */
   #shortestMs = Number.POSITIVE_INFINITY
@@ -115,7 +116,8 @@ export class TimerQueue {
    */
   addLazy(task: LazyTimeout, delayMs: number): boolean {
     if (delayMs < this.#shortestMs) this.#shortestMs = delayMs
-    return this.#lazy.push(task) === 1
+    this.#lazy[this.#lazyCount++] = task
+    return this.#lazyCount === 1
   }
 
   /** The time of the last `tell` or `startLazy`: at most a few handlers ago. */
@@ -130,10 +132,9 @@ export class TimerQueue {
   /** Starts the delays of all tasks that wait for it, at `nowMs`. */
   startLazy(nowMs: number): void {
     this.#toldMs = nowMs
-    const lazy = this.#lazy
-    if (lazy.length === 0) return
-    for (let i = 0; i < lazy.length; i++) lazy[i]!.startTimeout(this, nowMs)
-    lazy.length = 0
+    if (this.#lazyCount === 0) return
+    for (let i = 0; i < this.#lazyCount; i++) this.#lazy[i]!.startTimeout(this, nowMs)
+    this.#keepLazy(0)
     this.#shortestMs = Number.POSITIVE_INFINITY
   }
 
@@ -144,20 +145,27 @@ export class TimerQueue {
   tell(nowMs: number): void {
     if (this.#shortestMs < SHORT_MS) return void this.startLazy(nowMs)
     this.#toldMs = nowMs
-    if (this.#lazy.length <= MAX_LAZY) return
+    if (this.#lazyCount <= MAX_LAZY) return
     this.#forgetSettled()
-    if (this.#lazy.length > MAX_LAZY / 2) this.startLazy(nowMs)
+    if (this.#lazyCount > MAX_LAZY / 2) this.startLazy(nowMs)
   }
 
   /** Removes tasks that are over, which are most of them: they need no deadline, and their memory must be freed. */
   #forgetSettled(): void {
     const lazy = this.#lazy
     let kept = 0
-    for (let i = 0; i < lazy.length; i++) {
+    for (let i = 0; i < this.#lazyCount; i++) {
       const task = lazy[i]!
       if (!task.settled) lazy[kept++] = task
     }
-    lazy.length = kept
+    this.#keepLazy(kept)
+  }
+
+  #keepLazy(count: number): void {
+    const lazy = this.#lazy
+    if (lazy.length > 2 * MAX_LAZY) lazy.length = count
+    else for (let i = count; i < this.#lazyCount; i++) lazy[i] = null
+    this.#lazyCount = count
   }
 
   /** Time until `deadline` is due, in ms; negative when it is late. */
@@ -184,7 +192,7 @@ export class TimerQueue {
 
   /** Drops every deadline without calling it. */
   clear(): void {
-    this.#lazy.length = 0
+    this.#keepLazy(0)
     for (const deadline of [...this.#heap]) this.remove(deadline)
   }
 

@@ -77,6 +77,11 @@ export function reportingHeldUp<T>(listener: HeldUpListener, task: () => T): T {
   }
 }
 
+/** Finds asks by the numbers that their answers have. */
+export interface AskTable {
+  ended(ask: PendingAsk): void
+}
+
 /** Data that only few asks have. */
 class More {
   /** The name it was asked by, once a forward has given it another. */
@@ -139,6 +144,9 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   #more: More | null = null
   /** Null until its time has begun. */
   #deadline: AskDeadline | null = null
+  /** Its number in `#table`; 0 outside of one. */
+  correlation = 0
+  #table: AskTable | null = null
 
   constructor(target: Asked, message: string, timeoutMs: number) {
     this.message = message
@@ -316,6 +324,12 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
     this.rare.onEnd = task
   }
 
+  /** Like `atEnd`, without a closure for each ask. */
+  enter(table: AskTable, correlation: number): void {
+    this.#table = table
+    this.correlation = correlation
+  }
+
   /** Gives a time-out its cause. @param why called at the time-out; returns null for an unknown cause */
   explain(why: () => string | null): void {
     this.rare.whyLate = why
@@ -477,6 +491,8 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   protected finish(): void {
     this.#state |= OVER
     if (this.#deadline !== null) this.#deadline.cancel()
+    this.#table?.ended(this)
+    this.#table = null
     if (this.#more !== null) this.release(this.#more)
   }
 

@@ -46,15 +46,16 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
   }
   const handler = handlers[name]
   // This handler is not cached, because only the runtime may call it.
-  if (name === CHILD_FAILED && cell.origin?.own === true) return handler && callFollowed(cell, handler, payload)
+  if (name === CHILD_FAILED && cell.origin?.own === true) return handler && followHandler(cell, handler, payload)
   if (typeof handler === 'function' && (name === lastPlainName || isMessage(name, handler))) {
-    if (isFollowed || followsHandler(cell, name, handler)) return callFollowed(cell, handler, payload)
+    if (isFollowed || followsHandler(cell, name, handler)) return followHandler(cell, handler, payload)
     cache(cell, name, handler)
     return handler.call(handlers, payload)
   }
   const { unhandled } = handlers
   if (unhandled !== undefined) {
-    if (isFollowed || followsHandler(cell, 'unhandled', unhandled)) return callFollowed(cell, unhandled, name, payload)
+    if (isFollowed || followsHandler(cell, 'unhandled', unhandled))
+      return followHandler(cell, unhandled.bind(handlers, name), payload)
     return unhandled.call(handlers, name, payload)
   }
   const origin = cell.takeOrigin()
@@ -82,10 +83,6 @@ function takesNoArguments(handler: Handler): boolean {
     withoutArguments.set(handler, takesNone)
   }
   return takesNone
-}
-
-function callFollowed(cell: Cell, handler: NonNullable<HandlerTable[string]>, ...args: readonly unknown[]): unknown {
-  return followHandler(cell, () => handler.call(cell.handlers, ...args))
 }
 
 function cache(cell: Cell, name: string, handler: Handler): void {

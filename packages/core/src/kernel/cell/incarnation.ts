@@ -27,7 +27,7 @@ import { GoneTarget, LocalRef } from './local-ref.ts'
 import { enqueueOwn } from './offers.ts'
 import { type CleanUp, CleanUps, OwedReply, Resources } from './resources.ts'
 import { checkRoomInStash, forgetCurrent, stash, unstash } from './stash.ts'
-import { follow, type Work, workOf } from './work.ts'
+import { followTask, workOf } from './work.ts'
 
 /** An untyped protocol: `actor()` has already checked the user's types. */
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
@@ -241,9 +241,10 @@ export class Incarnation implements Context<AnyProtocol> {
 
   task(work: (signal: AbortSignal) => unknown): void {
     this.check('task')
-    const { request, signal, own } = this
-    const task: Work = { cell: this.#cell, kind: 'task', envelope: this.message }
-    run(() => follow(task, () => work(signal)), own).catch((reason) => this.workFailed(reason, request))
+    const { request, message, signal, own } = this
+    run(() => followTask(this.#cell, message, () => work(signal)), own).catch((reason) =>
+      this.workFailed(reason, request),
+    )
   }
 
   pipe<T>(work: Promise<T>, name: string, onError?: string): void {
@@ -293,7 +294,7 @@ export class Incarnation implements Context<AnyProtocol> {
 
   protected owe(origin: Origin | null): OwedReply {
     const isTell = origin === null || (origin.caller != null && origin.remainingMs() === null)
-    return isTell ? new OwedReply(this.#cell, null, () => {}) : this.own.owe(origin)
+    return isTell ? new OwedReply(this.#cell, null, null) : this.own.owe(origin)
   }
 
   replyError(error: unknown): Forwarded {
@@ -336,14 +337,14 @@ export class Incarnation implements Context<AnyProtocol> {
   protected get isOnlyWork(): boolean {
     const cell = this.#cell
     const turn = cell.pendingOwn
-    if (turn === null || !(turn.isFollowed || isBuiltIn(cell))) return false
+    if (turn === null || !(turn.work !== null || isBuiltIn(cell))) return false
     return countPending(cell) === 1 && !this.isStray
   }
 
   /** Whether a pipe could pass for a handler that is not followed. Built-in actors keep their requests apart themselves. */
   protected get mayBeOtherWork(): boolean {
     const cell = this.#cell
-    return cell.pendingOwn?.isFollowed === false && (this.#resources?.pipes ?? 0) > 0 && !isBuiltIn(cell)
+    return cell.pendingOwn?.work === null && (this.#resources?.pipes ?? 0) > 0 && !isBuiltIn(cell)
   }
 
   /** Applies a call to the current message, or after an await to that of the handler that returns the result. */

@@ -13,8 +13,9 @@ import type { PendingHandler } from './cell-host.ts'
 import { callHandler } from './handler-table.ts'
 import { turnEnded } from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
-import { turnFailed, turnRejected, turnResolved } from './turns.ts'
+import { callTraced, turnFailed, turnRejected, turnResolved } from './turns.ts'
 import type { Waiting } from './waiting.ts'
+import { endWork, takeWork, type Work } from './work.ts'
 
 /**
  * The option `interleave`: messages that need not wait for a pending handler. They have a queue of their own, and overtake those
@@ -116,8 +117,10 @@ function runTurn(cell: Cell, queued: Envelope, payload: unknown): void {
   let result: unknown
   let failure: Error | null = null
   try {
-    const call = (): unknown => callHandler(cell, nameOf(envelope), payload)
-    result = queued instanceof TracedEnvelope ? queued.call(call) : call()
+    result =
+      queued instanceof TracedEnvelope
+        ? callTraced(cell, queued, payload)
+        : callHandler(cell, nameOf(envelope), payload)
   } catch (thrown) {
     failure = toError(thrown)
   }
@@ -158,6 +161,7 @@ function awaitTurn(cell: Cell, promise: Promise<unknown>, envelope: Envelope, or
 
 /** @returns false when the turn belongs to an incarnation that is over */
 function ends(cell: Cell, turn: InterleavedTurn): boolean {
+  endWork(turn.work)
   if (cell.waiting?.interleavedTurns?.delete(turn) !== true) {
     cell.host.report({ type: 'stale-result', path: cell.path })
     return false
@@ -175,6 +179,7 @@ export class InterleavedTurn implements PendingHandler {
   readonly sinceMs: number
   /** The dispatcher's number for the turn. */
   readonly number: number
+  readonly work: Work | null = takeWork()
   watched = false
 
   constructor(cell: Cell, envelope: Envelope, origin: Origin | null, sinceMs: number) {

@@ -145,10 +145,7 @@ export class Resources {
 
   /** Takes over the answer to whoever waits. */
   owe(origin: Origin): OwedReply {
-    const reply = new OwedReply(this.#cell, origin, () => {
-      this.#owed.delete(origin)
-      this.#cell.requestEnded()
-    })
+    const reply = new OwedReply(this.#cell, origin, this.#owed)
     this.#owed.set(origin, reply)
     const failure = this.#earlyFailure
     this.#earlyFailure = null
@@ -276,13 +273,14 @@ export class CleanUps {
 export class OwedReply extends StandsForAnswer implements Deferred<unknown> {
   readonly #cell: Cell
   #origin: Origin | null
-  readonly #onEnd: () => void
+  readonly #owed: RenewedMap<Origin, OwedReply> | null
 
-  constructor(cell: Cell, origin: Origin | null, onEnd: () => void) {
+  /** @param owed has this reply until it is given. Null for a tell */
+  constructor(cell: Cell, origin: Origin | null, owed: RenewedMap<Origin, OwedReply> | null) {
     super()
     this.#cell = cell
     this.#origin = origin
-    this.#onEnd = onEnd
+    this.#owed = owed
   }
 
   /** Null for a tell, and after the answer. */
@@ -311,8 +309,10 @@ export class OwedReply extends StandsForAnswer implements Deferred<unknown> {
 
   #take(): Origin | null {
     const origin = this.#origin
+    if (origin === null) return null
     this.#origin = null
-    this.#onEnd()
+    this.#owed?.delete(origin)
+    this.#cell.requestEnded()
     return origin
   }
 }

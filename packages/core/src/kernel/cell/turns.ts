@@ -16,7 +16,7 @@ import type { PendingHandler } from './cell-host.ts'
 import { callHandler } from './handler-table.ts'
 import * as lifecycle from './lifecycle.ts'
 import { promiseOf } from './promise-of.ts'
-import { followFromNowOn } from './work.ts'
+import { endWork, followFromNowOn, takeWork, type Work } from './work.ts'
 
 /** Calls the handler of a message in its trace context. */
 export function handleTraced(cell: Cell, traced: TracedEnvelope, payload: unknown): void {
@@ -29,7 +29,7 @@ export function handleTraced(cell: Cell, traced: TracedEnvelope, payload: unknow
   cell.origin = origin
   let result: unknown
   try {
-    result = traced.call(() => callHandler(cell, nameOf(envelope), payload))
+    result = callTraced(cell, traced, payload)
   } catch (thrown) {
     turnFailed(cell, envelope, cell.takeOrigin(), toError(thrown))
     return
@@ -37,6 +37,10 @@ export function handleTraced(cell: Cell, traced: TracedEnvelope, payload: unknow
   const promise = promiseOf(result)
   if (promise !== null) awaitTurn(cell, promise)
   else cell.answer(result)
+}
+
+export function callTraced(cell: Cell, traced: TracedEnvelope, payload: unknown): unknown {
+  return traced.call(() => callHandler(cell, traced.message, payload))
 }
 
 /**
@@ -105,8 +109,8 @@ export function awaitTurn(cell: Cell, promise: Promise<unknown>): void {
   turn.overMs = null
   if (!turn.watched) cell.host.pendingHandlers.add(turn)
   turn.number = dispatcher.turn
-  turn.isFollowed = dispatcher.followedTurn === turn.number
-  if (!turn.isFollowed && turn.envelope !== null) followFromNowOn(cell, turn.envelope)
+  turn.work = takeWork()
+  if (turn.work === null && turn.envelope !== null) followFromNowOn(cell, turn.envelope)
   dispatcher.promise = promise
   dispatcher.lanes.awaited(cell, nameOf(turn.envelope ?? ''))
   promise.then(turn.onValue, turn.onReason)
@@ -124,8 +128,8 @@ export class PendingTurn implements PendingHandler {
   watched = false
   /** The dispatcher's number for the turn. */
   number: number = NO_TURN
-  /** Whether its code has a `Work`. */
-  isFollowed = false
+  /** Null unless its code is followed. */
+  work: Work | null = null
   /** The result of its own `ctx.replyError` after an await. It counts as returned if the handler returns nothing. */
   refusal: Forwarded | undefined = undefined
   /** When its ask was first seen to have expired; null before that. Infinity once this has failed the actor. */
@@ -189,6 +193,8 @@ export class PendingTurn implements PendingHandler {
   /** The handler has settled. @returns false if its incarnation has ended */
   #end(): boolean {
     const cell = this.#cell
+    endWork(this.work)
+    this.work = null
     if (!this.#isCurrent) {
       cell.host.report({ type: 'stale-result', path: cell.path })
       return false

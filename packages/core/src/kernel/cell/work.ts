@@ -8,6 +8,7 @@ import { type Envelope, nameOf } from '../ask/origin.ts'
 import { isBuiltIn } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import { promiseOf } from './promise-of.ts'
+import type { Handler } from './waiting.ts'
 
 /** One call of a handler or a task, with all that it awaits. */
 export interface Work {
@@ -17,7 +18,7 @@ export interface Work {
   /** The message that has begun it, if any. */
   envelope: Envelope | null
   /** See `attach`. */
-  attachment?: unknown
+  attachment: unknown
 }
 
 const running = /* @__PURE__ */ new ContextValue<Work>()
@@ -30,7 +31,9 @@ export function workOf(cell: Cell): Work | null {
   const work = running.value
   if (work?.cell === cell) return work.kind === 'ended' ? null : work
   const turn = cell.pendingOwn
-  return turn === null || turn.isFollowed ? null : { cell, kind: 'blocking', envelope: turn.envelope }
+  return turn === null || turn.work !== null
+    ? null
+    : { cell, kind: 'blocking', envelope: turn.envelope, attachment: undefined }
 }
 
 /** Gives the running handler, which must be followed, a value that its awaits, callbacks and tasks find. A second context costs 2 µs. */
@@ -64,30 +67,53 @@ export function followFromNowOn(cell: Cell, envelope: Envelope): void {
   cell.become(handlers)
 }
 
-/** Calls the handler of the current message. */
-export function followHandler(cell: Cell, call: () => unknown): unknown {
-  const { dispatcher } = cell
-  dispatcher.followedTurn = dispatcher.turn
+/** The work of the handler that has just returned a promise, until its turn takes it. */
+let unclaimed: Work | null = null
+
+/** Calls the handler of the current message. If that returns a promise, the turn must `takeWork`, and end it when the promise settles. */
+export function followHandler(cell: Cell, handler: Handler, payload: unknown): unknown {
   const kind = cell.waiting?.interleaving === true ? 'interleaved' : 'blocking'
-  return follow({ cell, kind, envelope: dispatcher.envelope as Envelope }, call)
+  const work: Work = { cell, kind, envelope: cell.dispatcher.envelope as Envelope, attachment: undefined }
+  const result = start(work, handler, payload)
+  unclaimed = work.kind === 'ended' ? null : work
+  return result
 }
 
-/** @returns the result of `call`, or a native promise of it */
-export function follow(work: Work, call: () => unknown): unknown {
-  const end = (): void => {
-    work.kind = 'ended'
-    work.envelope = null
-  }
-  if (work.kind === 'task') work.attachment = attached()
-  let promise = null as Promise<unknown> | null
+/** @returns null if the handler was not followed */
+export function takeWork(): Work | null {
+  const work = unclaimed
+  unclaimed = null
+  return work
+}
+
+export function endWork(work: Work | null): void {
+  if (work === null) return
+  work.kind = 'ended'
+  work.envelope = null
+}
+
+/** Calls the function of `ctx.task`. @returns its result, or a native promise of it */
+export function followTask(cell: Cell, envelope: Envelope | null, call: () => unknown): unknown {
+  const work: Work = { cell, kind: 'task', envelope, attachment: attached() }
+  const result = start(work, call, undefined)
+  const end = (): void => endWork(work)
+  if (result instanceof Promise) result.then(end, end)
+  return result
+}
+
+/** Ends the work, unless the handler returns a promise. */
+function start(work: Work, handler: Handler, payload: unknown): unknown {
+  let result: unknown
   try {
-    return running.run(work, () => {
-      const result = call()
-      promise = promiseOf(result)
-      return promise ?? result
-    })
+    result = running.call(work, callInWork, handler, payload)
+    return result
   } finally {
-    if (promise === null) end()
-    else promise.then(end, end)
+    if (!(result instanceof Promise)) endWork(work)
   }
+}
+
+/** A foreign `then` is called later, and must have the context of the work too. */
+function callInWork({ cell }: Work, handler: Handler, payload: unknown): unknown {
+  const result = handler.call(cell.handlers, payload)
+  return promiseOf(result) ?? result
 }

@@ -133,8 +133,6 @@ export class Dispatcher {
   payload: unknown = undefined
   /** The latest promise that a handler has returned in this drain. */
   promise: Promise<unknown> | null = null
-  /** The latest `turn` whose handler is followed through its awaits. */
-  followedTurn = -1
 
   constructor(clock: Clock, scheduler: Scheduler, timers: TimerQueue, options: DispatcherOptions) {
     this.#clock = clock

@@ -121,7 +121,10 @@ export class Admission {
    * @returns a function to call when the handler has ended; null if its time does not matter
    */
   time(ask: DueAsk, mayFit = true): (() => void) | null {
-    if (!hasWaited(ask.remainingMs, ask.timeoutMs) && this.isCalm) return null
+    return hasWaited(ask.remainingMs, ask.timeoutMs) || !this.isCalm ? this.#startTiming(ask, mayFit) : null
+  }
+
+  #startTiming(ask: DueAsk, mayFit: boolean): () => void {
     const sinceMs = this.#clock.now()
     return () => this.#record(ask, sinceMs, mayFit)
   }

@@ -9,6 +9,7 @@ import { isInfrastructure } from '../cell/built-in.ts'
 import type { Cell } from '../cell/cell.ts'
 import type { LocalRef } from '../cell/local-ref.ts'
 import { type DueAsk, hasWaited } from './admission.ts'
+import type { AskLoad } from './ask-load.ts'
 import { isMarker } from './lane.ts'
 import { dueAskOf, inScopeOf, type Overload } from './overload.ts'
 
@@ -21,11 +22,14 @@ export { Slots } from './slots.ts'
 export function onQueued(cell: Cell, envelope: Envelope): void {
   if (cell.waiting !== null) cell.waiting.endsWithMarker = isMarker(envelope)
   if (typeof envelope === 'string') return
-  const { overload } = cell.host
   const load = loadOf(envelope)
-  if (load?.waitLimit !== null || !overload.hasLane(cell.actor)) return
-  const ask = refusableAsk(cell, envelope)
-  if (ask !== null) load.waitLimit = overload.limitWait(cell.actor, ask, () => overload.refuse(cell.actor.id, envelope))
+  if (load?.waitLimit === null && cell.host.overload.hasLane(cell.actor)) limitWait(cell, envelope, load)
+}
+
+function limitWait(cell: Cell, origin: Origin, load: AskLoad): void {
+  const { overload } = cell.host
+  const ask = refusableAsk(cell, origin)
+  if (ask !== null) load.waitLimit = overload.limitWait(cell.actor, ask, () => overload.refuse(cell.actor.id, origin))
 }
 
 /** Whether a message must pass `onTurn`. False for most asks, whose handlers are then called directly. */
@@ -37,25 +41,33 @@ export function needsAdmission(cell: Cell, origin: Origin): boolean {
   return cell.waiting !== null && hasWaited(askIn(origin).remainingMs() ?? Number.POSITIVE_INFINITY, load.timeoutMs!)
 }
 
+type Handle = (cell: Cell, origin: Origin, payload: unknown) => void
+
 /** An ask has its turn. Refuses it, or calls `handle` and times the handler until it ends. */
-export function onTurn(
-  cell: Cell,
-  origin: Origin,
-  payload: unknown,
-  handle: (cell: Cell, origin: Origin, payload: unknown) => void,
-): void {
+export function onTurn(cell: Cell, origin: Origin, payload: unknown, handle: Handle): void {
   const { overload } = cell.host
-  const turn = (): void => handle(cell, origin, payload)
-  if (isInfrastructure(cell)) return void turn()
+  if (isInfrastructure(cell)) return void handle(cell, origin, payload)
   const ask = refusableAsk(cell, origin)
   if (ask?.remainingMs === 0) {
     overload.count(cell.actor.id, 'expired')
-    return void turn()
+    return void handle(cell, origin, payload)
   }
   if (ask !== null && overload.refuses(cell.actor, cell, ask)) return void overload.refuse(cell.actor.id, origin)
 
   const onEnd = ask === null ? null : overload.time(cell.actor, cell, ask)
-  const promise = cell.dispatcher.promiseOfTurn(() => inScopeOf(origin, turn))
+  if (onEnd === null && !loadOf(origin)?.heldLimits?.length) handle(cell, origin, payload)
+  else handleObserved(cell, origin, payload, handle, onEnd)
+}
+
+/** A function of its own, because V8 allocates the variables of a closure at each call, also if it does not create the closure. */
+function handleObserved(
+  cell: Cell,
+  origin: Origin,
+  payload: unknown,
+  handle: Handle,
+  onEnd: (() => void) | null,
+): void {
+  const promise = cell.dispatcher.promiseOfTurn(() => inScopeOf(origin, () => handle(cell, origin, payload)))
   if (onEnd === null) return
   if (promise === null) onEnd()
   else promise.then(onEnd, onEnd)

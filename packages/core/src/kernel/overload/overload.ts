@@ -77,11 +77,7 @@ export class Overload {
       mailbox.admission ??= new Admission(this.#runtime.clock, this.#periodOf(kind))
     const ofMailbox = mailbox.admission?.time(ask) ?? null
     const ofKind = this.#admissionOf(kind)?.time(ask) ?? null
-    if (ofMailbox === null || ofKind === null) return ofMailbox ?? ofKind
-    return () => {
-      ofMailbox()
-      ofKind()
-    }
+    return ofMailbox === null || ofKind === null ? (ofMailbox ?? ofKind) : both(ofMailbox, ofKind)
   }
 
   hasLane({ id }: Kind): boolean {
@@ -129,6 +125,13 @@ export class Overload {
 
   get refusals(): readonly Refusals[] {
     return this.#log.refusals
+  }
+}
+
+function both(first: () => void, second: () => void): () => void {
+  return () => {
+    first()
+    second()
   }
 }
 

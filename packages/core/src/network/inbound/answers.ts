@@ -18,7 +18,6 @@ import { ABANDONED, UNDELIVERED } from '../../kernel/ask/ask.ts'
 import { abandonHandled } from '../../kernel/ask/ask-failure.ts'
 import type { Caller } from '../../kernel/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../kernel/ask/origin.ts'
-import type { PendingAsk } from '../../kernel/ask/pending-ask.ts'
 import { isDeclined, isReplied, markDeclined, markReplied } from '../../kernel/ask/replied.ts'
 import { MARGIN } from '../../kernel/overload/admission.ts'
 import type { AskLoad } from '../../kernel/overload/ask-load.ts'
@@ -385,68 +384,4 @@ function isAbandonReason(text: string): text is AbandonReason {
 
 function isDeadLetterReason(text: string): text is DeadLetterReason {
   return Object.hasOwn(UNDELIVERED, text)
-}
-
-/** Maximum of remembered asks that were given up and may still get an answer. */
-const MAX_GIVEN_UP = 1_000
-
-/** An ask to another node. */
-export type OutgoingAsk = PendingAsk & {
-  /** Called if that node says that the message only reads. */
-  readonly onRead?: (() => void) | undefined
-}
-
-/** The pending asks to one peer, by the number that their answers will have. */
-export class OpenAsks {
-  readonly #pending = new RenewedMap<number, OutgoingAsk>()
-  /** Sent asks that were given up. A late answer to one of them is reported. */
-  readonly #givenUp = new Map<number, PendingAsk>()
-  #last = 0
-
-  get isEmpty(): boolean {
-    return this.#pending.size === 0
-  }
-
-  /** @returns its number, which was never used before */
-  add(pending: PendingAsk): number {
-    const correlation = ++this.#last
-    pending.atEnd(() => this.#ended(correlation, pending))
-    this.#pending.set(correlation, pending)
-    return correlation
-  }
-
-  /**
-   * Finds the ask of an answer. Settling one that was given up reports the late answer.
-   *
-   * @returns null for an unknown number: the ask was answered, was given up too long ago, or never existed
-   */
-  take(correlation: number): PendingAsk | null {
-    const late = this.#givenUp.get(correlation)
-    if (late === undefined) return this.#pending.get(correlation) ?? null
-    this.#givenUp.delete(correlation)
-    return late
-  }
-
-  onlyReads(correlation: number): void {
-    this.#pending.get(correlation)?.onRead?.()
-  }
-
-  /** The link is lost: sent asks get no answer. */
-  abandonSent(reason: AbandonReason): void {
-    this.#givenUp.clear()
-    for (const pending of [...this.#pending.values()]) if (pending.sent) pending.abandoned(reason)
-  }
-
-  /** The peer has stopped, and has received no ask with a higher number than `lastAsk`. */
-  failUnreceived(lastAsk: number): void {
-    for (const [correlation, pending] of [...this.#pending.entries()])
-      if (pending.sent && correlation > lastAsk) pending.undelivered('node-down')
-  }
-
-  #ended(correlation: number, pending: PendingAsk): void {
-    this.#pending.delete(correlation)
-    if (!pending.givenUp || !pending.sent) return
-    if (this.#givenUp.size >= MAX_GIVEN_UP) this.#givenUp.delete(this.#givenUp.keys().next().value!)
-    this.#givenUp.set(correlation, pending)
-  }
 }
