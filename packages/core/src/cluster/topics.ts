@@ -6,7 +6,7 @@ import { idOf, type NameAccepting, type Protocol, protocol } from '../kernel/act
 import { ActorRef, type AnyRef, type Ref } from '../kernel/actor/ref.ts'
 import type { Terminated } from '../kernel/actor/watcher.ts'
 import { alwaysRestart } from '../kernel/supervision/strategies.ts'
-import { networkOf } from '../network/network.ts'
+import { networkOf } from '../network/network-of.ts'
 import type { ActorSystem, Extension } from '../system/actor-system.ts'
 import { checkSystem } from '../system/awaited.ts'
 import { extension } from '../system/extensions.ts'

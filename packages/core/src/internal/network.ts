@@ -15,7 +15,7 @@ export { checksum, mixed } from '../network/wire/seal.ts'
 
 export { clientUid } from '../network/handshake/proofs.ts'
 export { RemoteReply } from '../network/inbound/answers.ts'
-export { networkOf } from '../network/network.ts'
+export { networkOf } from '../network/network-of.ts'
 export type { Association } from '../network/peers/association.ts'
 export { carriedMsOf, hasRoomFor, lagOf, overdueMs, patiently, tellAhead, withLag } from '../network/peers/patience.ts'
 export { isNodeDown, RemoteRef, whenSilent } from '../network/peers/remote-ref.ts'

@@ -2,8 +2,6 @@ import type { RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError } from '../host/errors.ts'
 import type { AnyRef, Ref } from '../kernel/actor/ref.ts'
 import type { Revoked } from '../kernel/ask/caller.ts'
-import type { ActorSystem } from '../system/actor-system.ts'
-import { internalsOf } from '../system/internals.ts'
 import type { LocalSystem } from '../system/local-system.ts'
 import type { Census, Member } from '../system/members.ts'
 import { NO_NETWORK, type Outside } from '../system/outside.ts'
@@ -43,13 +41,6 @@ export interface MemberSource extends Judge {
   census?(): Census | null
   /** With gossip: the node has declared a store. */
   stakeChanged?(): void
-}
-
-/** @throws {InvalidOptionError} for anything but a node's system */
-export function networkOf(system: ActorSystem): Network {
-  const { outside } = internalsOf(system)
-  if (outside instanceof Network) return outside
-  throw new InvalidOptionError('troupe', 'system', 'a system from createSystem', system)
 }
 
 /** The clients, connections and members of one node. A node without a transport has one too, because it may serve HTTP. */

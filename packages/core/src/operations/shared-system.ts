@@ -3,7 +3,7 @@
 import { InvalidOptionError } from '../host/errors.ts'
 import { checkOptions, is } from '../host/options.ts'
 import { type Exposure, rulesOf } from '../network/clients/exposure.ts'
-import { networkOf } from '../network/network.ts'
+import { networkOf } from '../network/network-of.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import { mustBeAwaited } from '../system/awaited.ts'
 import { LocalSystem } from '../system/local-system.ts'

@@ -1,6 +1,6 @@
 import type { Deadline } from '../../host/timer-queue.ts'
 import type { Logger } from '../../kernel/actor/logger.ts'
-import { networkOf } from '../../network/network.ts'
+import { networkOf } from '../../network/network-of.ts'
 import type { Remoting } from '../../network/remoting.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 
