@@ -23,6 +23,7 @@ export {
   type Backlog,
   currentPayloadOf,
   deadLetter,
+  encodesAnswer,
   finishBeforeStop,
   isRestarting,
   rejectTells,

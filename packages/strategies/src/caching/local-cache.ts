@@ -1,5 +1,5 @@
 import type { Context, Deferred, Forwarded } from '@troupe/core'
-import { captureContext, currentAsk } from '@troupe/core/internal/kernel'
+import { captureContext, currentAsk, encodesAnswer } from '@troupe/core/internal/kernel'
 import { warnLimited } from '@troupe/core/internal/operations'
 import { answerLater } from '../relay.ts'
 import { CacheEntries } from './cache-entries.ts'
@@ -81,15 +81,21 @@ export class LocalCache {
   }
 
   get(key: string): unknown {
+    const copy = this.#copyForAsker()
     const found = this.#hitUnsaved(key) ?? this.finder.find(key)
-    if (found instanceof Flight)
-      return this.#answer([found], ([cached]) => this.entries.copy(cached!.value), this.loader)
+    if (found instanceof Flight) return this.#answer([found], (all) => copy(all[0]!.value), this.loader)
     this.finder.launch()
-    return this.entries.copy(found.value)
+    return copy(found.value)
   }
 
   getValues(keys: readonly string[]): readonly unknown[] | Deferred<readonly unknown[]> | Forwarded {
-    return this.getMany(keys, (all) => all.map(({ value }) => this.entries.copy(value)))
+    const copy = this.#copyForAsker()
+    return this.getMany(keys, (all) => all.map(({ value }) => copy(value)))
+  }
+
+  /** An asker on another node gets its copy by the encoding. */
+  #copyForAsker(): (value: unknown) => unknown {
+    return encodesAnswer(this.#ctx) ? same : this.entries.copy
   }
 
   /** @param shape makes the answer from the entries */
@@ -253,4 +259,8 @@ export class LocalCache {
   #warnOfTell(error: unknown): void {
     warnLimited(this.#ctx, 'a write sent with tell was rejected', error)
   }
+}
+
+function same(value: unknown): unknown {
+  return value
 }

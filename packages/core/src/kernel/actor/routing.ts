@@ -159,6 +159,11 @@ function awaitsRestart(cell: Cell): boolean {
   return cell.isRestarting || threadLoadOf(cell.ref).isFailingToStart === true
 }
 
+/** Whether the answer to the current message is encoded as soon as it is given. It then needs no copy to separate it from the actor's state. */
+export function encodesAnswer({ self }: { readonly self: AnyRef }): boolean {
+  return self instanceof LocalRef && cellOf(self).currentOrigin?.acceptsUndecoded === true
+}
+
 function cellOf(ref: AnyRef): Cell {
   return (ref as LocalRef<never>).target as Cell
 }

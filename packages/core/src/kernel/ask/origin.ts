@@ -27,7 +27,7 @@ export interface Origin {
   readonly isForTell?: boolean
   /** See `markHandled`. */
   readonly isHandled?: boolean
-  /** Whether `settle` only sends its value to another node, so that the value may be `Undecoded`. */
+  /** Whether `settle` only encodes its value for another node, immediately. The value may then be `Undecoded`, and needs no copy. */
   readonly acceptsUndecoded?: boolean
   /** Whether the caller may abort the ask. */
   readonly isAbortable?: boolean

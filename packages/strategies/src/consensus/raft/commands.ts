@@ -9,7 +9,7 @@ import { LeaderLostError, RaftRefusedError, SessionExpiredError } from './errors
 import type { AwaitedChange, Inner, SessionRead, SessionWrite } from './group.ts'
 import type { Member, MemberParts } from './member.ts'
 import type { Peers } from './peers.ts'
-import { OPENING, Proposals } from './proposals.ts'
+import { OPENING, Proposals, type RunCommand } from './proposals.ts'
 import type { MemberHost } from './raft.ts'
 import { ACTIVATION, type Runner } from './runner.ts'
 import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
@@ -122,11 +122,12 @@ export class Commands {
     return this.#awaited.has('replicas') || this.#throttlesWrites() ? stashOrRefuse(this.#ctx, this.#core.id) : null
   }
 
-  /** @param onAccepted gets the index of the entry */
+  /** @param onAccepted gets the index of the entry @param run the same command, if the runner has made it */
   #propose(
     command: Command,
     request: string | null,
     onAccepted?: (index: number) => void,
+    run: RunCommand | null = null,
   ): Deferred<unknown> | Forwarded {
     let data: Uint8Array
     try {
@@ -138,7 +139,7 @@ export class Commands {
     }
     const proposal = this.#core.propose(data.slice())
     if ('accepted' in proposal) onAccepted?.(proposal.accepted.index)
-    return this.#proposal(proposal, request)
+    return this.#proposal(proposal, request, run)
   }
 
   /** Backpressure: writes wait while they arrive faster than the state machine can write its files. */
@@ -173,7 +174,8 @@ export class Commands {
       this.#machine.outcomeOf(session, sequence) === undefined
     ) {
       if (!this.#isRunnerReady(runner)) return this.#stashEarly()
-      if (runner.isActive) return this.#wait(`${session} ${sequence}`) ?? this.#run(runner, request)
+      const name = `${session} ${sequence}`
+      if (runner.isActive) return this.#wait(name) ?? this.#run(runner, request, name)
     }
     let { operation } = request
     try {
@@ -205,6 +207,7 @@ export class Commands {
   #run(
     runner: Runner,
     { session, sequence, answered, operation }: SessionWrite<unknown>,
+    request: string,
   ): Deferred<unknown> | Forwarded {
     const { term, log } = this.#core
     const running = this.#running
@@ -218,10 +221,12 @@ export class Commands {
     } catch (error) {
       return this.#ctx.replyError(relayed(error))
     }
-    return this.#propose([ONCE, session, sequence, answered, effect], `${session} ${sequence}`, () => {
+    const command: RunCommand = [ONCE, session, sequence, answered, effect]
+    const onAccepted = (): void => {
       runner.proposed(effect)
       running.answered.set(session, Math.max(givenUp, answered))
-    })
+    }
+    return this.#propose(command, request, onAccepted, command)
   }
 
   /** Proposes the work of a runner that is due, or schedules a turn for it. Call it after each turn. @param untilMs the end of that */
@@ -376,18 +381,22 @@ export class Commands {
     return voteResult(next, isReachable) === 'won'
   }
 
-  #proposal(proposal: Proposal, request: string | null = null): Deferred<unknown> | Forwarded {
+  #proposal(
+    proposal: Proposal,
+    request: string | null = null,
+    run: RunCommand | null = null,
+  ): Deferred<unknown> | Forwarded {
     if ('dropped' in proposal) {
       if (proposal.dropped === 'no-leader') return this.#member.forwardToLeader()
       return this.#member.refuse(proposal.dropped)
     }
     const reply = this.#ctx.reply<unknown>()
-    this.#await(proposal.accepted, reply, request)
+    this.#await(proposal.accepted, reply, request, run)
     return reply
   }
 
-  #await(entry: EntryId, reply: Deferred<unknown>, request: string | null = null): void {
-    this.proposals.add(entry, reply, request)
+  #await(entry: EntryId, reply: Deferred<unknown>, request: string | null = null, run: RunCommand | null = null): void {
+    this.proposals.add(entry, reply, request, run)
     this.#member.wake()
   }
 }

@@ -523,6 +523,8 @@ export class Member {
     }
     // The first entry of a leader is empty.
     if (entry.data.length === 0 || entry.index <= this.#machine.reopenedAt) return { result: undefined }
-    return this.#machine.apply(this.#codec.decode(entry.data) as Command, entry.index)
+    const run = this.commands.proposals.runOf(entry)
+    const isOwn = run !== null && this.#machine.runner!.isNext(run[4])
+    return this.#machine.apply(isOwn ? run : (this.#codec.decode(entry.data) as Command), entry.index)
   }
 }

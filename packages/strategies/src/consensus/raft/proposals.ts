@@ -2,7 +2,10 @@ import type { Deferred } from '@troupe/core'
 import { type Acknowledgements, settle } from './acknowledgements.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
 import { LeaderLostError } from './errors.ts'
-import type { Outcome } from './sessions.ts'
+import type { Command, Outcome } from './sessions.ts'
+
+/** A write of a session, with the effect that a runner has made of it. */
+export type RunCommand = Extract<Command, { readonly length: 5 }>
 
 /** The asks that wait for an entry. */
 interface Proposed {
@@ -10,6 +13,8 @@ interface Proposed {
   /** Names the request across its attempts; null if it is not repeated. */
   readonly request: string | null
   readonly replies: Deferred<unknown>[]
+  /** The content of the entry, if a runner has made it. */
+  readonly run: RunCommand | null
 }
 
 /** Begins the name of a request that opens a session. */
@@ -34,10 +39,15 @@ export class Proposals {
     this.#acknowledgements = acknowledgements
   }
 
-  add({ term, index }: EntryId, reply: Deferred<unknown>, request: string | null = null): void {
+  add(
+    { term, index }: EntryId,
+    reply: Deferred<unknown>,
+    request: string | null = null,
+    run: RunCommand | null = null,
+  ): void {
     // Another leader may have replaced an entry at this index.
     this.#take(index)
-    const proposed = { term, request, replies: [reply] }
+    const proposed = { term, request, replies: [reply], run }
     this.#byIndex.set(index, proposed)
     if (request !== null) this.#byRequest.set(request, proposed)
   }
@@ -46,6 +56,12 @@ export class Proposals {
   repliesOf(request: string, term: number): Deferred<unknown>[] | undefined {
     const proposed = this.#byRequest.get(request)
     return proposed?.term === term ? proposed.replies : undefined
+  }
+
+  /** The content of an entry that this member's runner has made; null for any other entry. */
+  runOf({ term, index }: EntryId): RunCommand | null {
+    const proposed = this.#byIndex.get(index)
+    return proposed?.term === term ? proposed.run : null
   }
 
   /** The outcome of a recent request for a session. */

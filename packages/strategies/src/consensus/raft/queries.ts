@@ -1,4 +1,5 @@
 import { type Context, type Deferred, DiskFailedError, type Forwarded, relayed } from '@troupe/core'
+import { encodesAnswer } from '@troupe/core/internal/kernel'
 import { settle } from './acknowledgements.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry } from './core/raft-log.ts'
@@ -25,6 +26,8 @@ interface OrderedRead {
   /** The leader's term and last index at its arrival. */
   readonly term: number
   readonly lastIndex: number
+  /** See `encodesAnswer`. */
+  readonly isEncoded: boolean
   outcome: Outcome | null
 }
 
@@ -58,7 +61,8 @@ export class Queries {
   }
 
   read(question: unknown): unknown {
-    const query = (): unknown => this.#query(question)
+    const isEncoded = encodesAnswer(this.#ctx)
+    const query = (): unknown => this.#query(question, isEncoded)
     if (this.#core.leadership?.answersNow(this.#ctx.clock.now()) !== true) return this.#whenConfirmed(query)
     try {
       return query()
@@ -67,9 +71,9 @@ export class Queries {
     }
   }
 
-  #query(question: unknown): unknown {
+  #query(question: unknown, isEncoded = false): unknown {
     try {
-      return this.#machine.query(question)
+      return this.#machine.query(question, isEncoded)
     } catch (error) {
       // The machine's files have failed, and the member restarts. Clients ask again after this error.
       if (error instanceof DiskFailedError && this.#machine.hasFailed)
@@ -82,11 +86,12 @@ export class Queries {
   readInOrder(request: SessionRead<unknown>): Deferred<unknown> | Forwarded {
     const { role, term, log } = this.#core
     if (role !== 'leader') return this.#member.forwardToLeader()
+    const isEncoded = encodesAnswer(this.#ctx)
     const reply = this.#ctx.reply<unknown>()
-    const read: OrderedRead = { request, reply, term, lastIndex: log.lastIndex, outcome: null }
+    const read: OrderedRead = { request, reply, term, lastIndex: log.lastIndex, isEncoded, outcome: null }
     this.#ordered.add(read)
     const answer = (): unknown => {
-      const outcome = this.#evaluate(read)
+      const outcome = this.#evaluate(read, true)
       if ('error' in outcome) throw outcome.error
       return outcome.result
     }
@@ -99,20 +104,22 @@ export class Queries {
     if (this.#ordered.size === 0) return
     for (const read of this.#ordered) {
       if (read.lastIndex >= index) return
-      const outcome = this.#evaluate(read)
       // A majority has stored an entry that this leader proposed after the read, which confirms the read too.
-      if (term === read.term && !commitsAlone) settle(read.reply, outcome)
+      const isConfirmed = term === read.term && !commitsAlone
+      const outcome = this.#evaluate(read, isConfirmed)
+      if (isConfirmed) settle(read.reply, outcome)
     }
   }
 
-  #evaluate(read: OrderedRead): Outcome {
+  /** @param isAnsweredNow false if the outcome waits while the state changes */
+  #evaluate(read: OrderedRead, isAnsweredNow: boolean): Outcome {
     if (read.outcome !== null) return read.outcome
     this.#ordered.delete(read)
     try {
       // Another leader may have replaced the write that it follows.
       if (read.request.after > 0 && read.term !== this.#core.term)
         throw new LeaderLostError(this.#core.id, 'it could answer')
-      read.outcome = { result: this.#query(read.request.question) }
+      read.outcome = { result: this.#query(read.request.question, read.isEncoded && isAnsweredNow) }
     } catch (error) {
       read.outcome = { error }
     }

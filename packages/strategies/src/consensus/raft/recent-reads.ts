@@ -8,6 +8,7 @@
  */
 
 import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
+import { encodesAnswer } from '@troupe/core/internal/kernel'
 import { logRetry } from '@troupe/core/internal/operations'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Inner, ReadFloor, RecentAnswer, RecentRead, WriteId } from './group.ts'
@@ -64,8 +65,9 @@ export class RecentReads {
     return applied >= index && this.#hasApplied(written, applied) && this.isRecent
   }
 
-  answer(question: unknown): unknown {
-    return this.#machine.query(question)
+  /** @param isEncoded see `SessionMachine.query` */
+  answer(question: unknown, isEncoded = false): unknown {
+    return this.#machine.query(question, isEncoded)
   }
 
   read(request: RecentRead<unknown>): RecentAnswer<unknown> | Deferred<RecentAnswer<unknown>> | Forwarded {
@@ -74,7 +76,7 @@ export class RecentReads {
     this.#confirmUntil(sinceMs + IDLE_MS)
     if (this.#hasApplied(request.after, this.index) && this.reaches(request)) {
       try {
-        return [this.index, this.answer(request.question)]
+        return [this.index, this.answer(request.question, encodesAnswer(ctx))]
       } catch (error) {
         return ctx.replyError(relayed(error))
       }

@@ -28,4 +28,6 @@ export interface Runner {
   runConversion(change: VersionChange, term: number): unknown
   /** The latest effect has entered the log. */
   proposed(effect: unknown): void
+  /** Whether this is the oldest proposed effect that is not applied. It may then be applied in place of its decoded entry. */
+  isNext(effect: unknown): boolean
 }

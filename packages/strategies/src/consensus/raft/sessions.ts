@@ -54,9 +54,13 @@ export interface Saved {
   readonly stateVersion?: number
 }
 
+/** The key of a machine's `query` that does not copy. It is a symbol, because the machines of users may have any named member. */
+export const PEEK: unique symbol = /* @__PURE__ */ Symbol('troupe.peek')
+
 export interface AnyMachine extends RaftMachine<unknown, unknown, unknown, unknown> {
   readonly [VERSIONS]?: StateVersions
   readonly [RUNNER]?: Runner
+  [PEEK]?(question: unknown): unknown
 }
 
 /** Maximum number of sessions. Then the one that was idle for longest is dropped. */
@@ -234,8 +238,10 @@ export class SessionMachine {
     return { result: index }
   }
 
-  query(question: unknown): unknown {
-    return this.#machine.query(question)
+  /** @param isEncoded whether the answer is encoded before the state can change, so that it may share objects with the state */
+  query(question: unknown, isEncoded = false): unknown {
+    const machine = this.#machine
+    return isEncoded && machine[PEEK] !== undefined ? machine[PEEK](question) : machine.query(question)
   }
 
   /** All but the state of the machine. */

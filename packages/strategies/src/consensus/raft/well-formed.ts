@@ -16,11 +16,12 @@ const isCountIfAny: Check = (value) => value === undefined || isCount(value)
 const isBytes: Check = (value) => value instanceof Uint8Array
 
 function shaped(checks: Readonly<Record<string, Check>>): Check {
-  const entries = Object.entries(checks)
-  return (value) =>
-    typeof value === 'object' &&
-    value !== null &&
-    entries.every(([name, check]) => check((value as Readonly<Record<string, unknown>>)[name]))
+  const fields = Object.entries(checks).map(([name, check]) => ({ name, check }))
+  return (value) => {
+    if (typeof value !== 'object' || value === null) return false
+    for (const { name, check } of fields) if (!check((value as Readonly<Record<string, unknown>>)[name])) return false
+    return true
+  }
 }
 
 function listOf(check: Check): Check {

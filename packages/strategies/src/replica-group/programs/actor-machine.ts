@@ -2,6 +2,7 @@ import { type Clock, hash32, InvalidOptionError, type Logger } from '@troupe/cor
 import { isReplied, NewerFormatError, roleOf } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
 import { RUNNER, type Runner } from '../../consensus/raft/runner.ts'
+import { PEEK } from '../../consensus/raft/sessions.ts'
 import { VERSIONS, type VersionChange } from '../../consensus/raft/state-version.ts'
 import { Feeds, type Publication } from '../outputs/feeds.ts'
 import { copyOf } from '../state/copies.ts'
@@ -67,6 +68,7 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
   readonly #group: string
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #seedOfQuery = (): number => hash32(`${this.#clock.now()}`)
   #time: GroupTime
   #format: CallLog | ChangeLog
   /** The snapshot of a group that has had no write. Its queries use a `ChangeLog`, but its first write may still be a call. */
@@ -137,10 +139,16 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
     return this.#format
   }
 
-  query(message: Message): unknown {
+  query(message: Message, isEncoded = false): unknown {
     const format = this.#format
-    const clock = this.#clock
-    return format.query(message, Math.max(format.wallMs, this.#time.now()), () => hash32(`${clock.now()}`))
+    const wallMs = Math.max(format.wallMs, this.#time.now())
+    return format instanceof ChangeLog
+      ? format.query(message, wallMs, this.#seedOfQuery, isEncoded)
+      : format.query(message, wallMs, this.#seedOfQuery)
+  }
+
+  [PEEK](message: Message): unknown {
+    return this.query(message, true)
   }
 
   /** A write that throws has the checksum 0, so this finds a replica that alone cannot apply one. */
@@ -242,6 +250,10 @@ class ActorMachine implements RaftMachine<Call | Effect, unknown, Message, unkno
 
   proposed(effect: Effect): void {
     ;(this.#format as ChangeLog).proposed(effect)
+  }
+
+  isNext(effect: Effect): boolean {
+    return this.#format instanceof ChangeLog && this.#format.isNext(effect)
   }
 
   // Versions

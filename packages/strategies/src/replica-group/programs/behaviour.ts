@@ -39,6 +39,8 @@ export interface Turn {
   readonly published: Publication[] | null
   /** Copies the result faster than through the proxies of a tracked state. */
   readonly tracker?: Pick<Tracker, 'copyResult'>
+  /** Whether the result is encoded before the state can change. */
+  readonly isEncoded?: boolean
   /** Only in a write whose changes are logged. */
   readonly root?: { ended?: Set<string> }
 }
@@ -119,7 +121,7 @@ export class Behaviour {
       throw new InvalidOptionError(this.title, name, SYNCHRONOUS, result)
     }
     if (this.#refusal !== null) return { refusal: this.#refusal }
-    return { result: turn.tracker === undefined ? copyOf(result) : turn.tracker.copyResult(result) }
+    return { result: turn.tracker === undefined ? copyOf(result) : turn.tracker.copyResult(result, turn.isEncoded) }
   }
 
   /** @throws {InvalidOptionError} */

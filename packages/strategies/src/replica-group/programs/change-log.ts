@@ -160,6 +160,10 @@ export class ChangeLog {
     this.#proposed.push({ effect, error: this.#error, layer: null })
   }
 
+  isNext(effect: Effect): boolean {
+    return this.#proposed[0]?.effect === effect
+  }
+
   apply([term, wallMs, changes, result, failure]: Effect): unknown {
     // The entries of a term are committed in their order, until another leader replaces the rest.
     if (this.#proposed[0]?.effect[0] !== term) this.#abandon()
@@ -189,11 +193,12 @@ export class ChangeLog {
     this.#enter()
   }
 
-  query(message: Message, wallMs: number, seedOf: () => number): unknown {
+  /** @param isEncoded see `SessionMachine.query` */
+  query(message: Message, wallMs: number, seedOf: () => number, isEncoded = false): unknown {
     this.#rewind()
     const tracker = this.#enter()
     this.#behaviour.checkQuery(message[0])
-    const turn = { wallMs, seedOf, alarms: new Alarms(tracker.root as Root), published: null, tracker }
+    const turn = { wallMs, seedOf, alarms: new Alarms(tracker.root as Root), published: null, tracker, isEncoded }
     return resultOf(tracker.read('query', () => this.#behaviour.call(message, turn)))
   }
 
@@ -256,7 +261,10 @@ export class ChangeLog {
   /** Makes the handlers ready for the present state. */
   #enter(): Tracker {
     this.#fillInDefaults()
-    if (this.#tracker?.isCurrent === true) return this.#tracker
+    return this.#tracker?.isCurrent === true ? this.#tracker : this.#setUp()
+  }
+
+  #setUp(): Tracker {
     this.#tracker = null
     const tracker = new Tracker(this.#containers, this.#root, this.#behaviour.title)
     const stateOf = (initial: Fields): object => {
@@ -270,8 +278,10 @@ export class ChangeLog {
   }
 
   #fillInDefaults(): void {
-    const initial = this.#initial
-    if (initial === null || this.#defaults !== null) return
+    if (this.#initial !== null && this.#defaults === null) this.#addDefaults(this.#initial)
+  }
+
+  #addDefaults(initial: Fields): void {
     const tracker = new Tracker(this.#containers, this.#root, this.#behaviour.title)
     const root = tracker.root as Root
     const changes = tracker.write(() => {

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '@troupe/core'
 import { is } from '@troupe/core/internal/kernel'
 import type { RaftMachine } from '../../consensus/raft/raft.ts'
-import type { AnyMachine } from '../../consensus/raft/sessions.ts'
+import { type AnyMachine, PEEK } from '../../consensus/raft/sessions.ts'
 import { VERSIONS } from '../../consensus/raft/state-version.ts'
 import { codec, copyOf } from '../state/copies.ts'
 import { type Facade, isActorSnapshot, type Program } from './program.ts'
@@ -88,6 +88,10 @@ function toRaftMachine(machine: UserMachine, group: string, options: VersionOpti
       )
     call(machine.restore, snapshot)
   }
+  const peek = (query: unknown): unknown => {
+    if (machine.query !== undefined) return call(machine.query, query)
+    throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
+  }
   const snapshot = (): unknown => machine.snapshot()
   const versions: Versions = new Versions({
     options: () => options,
@@ -96,9 +100,11 @@ function toRaftMachine(machine: UserMachine, group: string, options: VersionOpti
   return {
     [VERSIONS]: versions,
     apply: (operation) => copyOf(call(machine.apply, operation)),
-    query: (query) => {
-      if (machine.query !== undefined) return copyOf(call(machine.query, query))
-      throw new InvalidOptionError('replicaGroup', 'query', 'a method of the state machine', undefined)
+    query: (query) => copyOf(peek(query)),
+    [PEEK]: (query) => {
+      const answer = peek(query)
+      // The member would await it. The copy refuses it.
+      return answer instanceof Promise ? copyOf(answer) : answer
     },
     snapshot,
     restore,

@@ -87,24 +87,35 @@ function reorder(containers: Containers, array: unknown[], runs: readonly number
 /** @returns the objects by their numbers */
 function follow(containers: Containers, root: object, steps: readonly unknown[]): readonly object[] {
   const objects = [root]
-  const listed = new Map<object, { readonly keys: unknown[]; readonly rest: Iterator<unknown> }>()
-  const keyAt = (collection: object, position: number): unknown => {
-    const { keys, rest } = listed.getOrInsertComputed(collection, () => ({
-      keys: [],
-      rest: containers.keysOf(collection as Collection),
-    }))
-    while (keys.length <= position) keys.push(rest.next().value)
-    return keys[position]
-  }
+  let listed: Map<object, Listed> | null = null
   for (let i = 0; i < steps.length; i += 3) {
-    const [kind, container, detail] = [steps[i], objects[steps[i + 1] as number]!, steps[i + 2]]
+    const kind = steps[i]
+    const container = objects[steps[i + 1] as number]!
+    const detail = steps[i + 2]
     let reached: unknown
-    if (kind === Step.position) reached = keyAt(container, detail as number)
-    else if (Array.isArray(container)) reached = containers.at(container, detail as number)
+    if (kind === Step.position) {
+      listed ??= new Map()
+      reached = keyAt(containers, listed, container, detail as number)
+    } else if (Array.isArray(container)) reached = containers.at(container, detail as number)
     else reached = containers.get(container, kind === Step.key ? detail : objects[detail as number])
     if (typeof reached !== 'object' || reached === null)
       throw new Error("the state of this replica differs from the primary's")
     objects.push(reached)
   }
   return objects
+}
+
+/** The keys of a collection that have been passed. */
+interface Listed {
+  readonly keys: unknown[]
+  readonly rest: Iterator<unknown>
+}
+
+function keyAt(containers: Containers, listed: Map<object, Listed>, collection: object, position: number): unknown {
+  const { keys, rest } = listed.getOrInsertComputed(collection, () => ({
+    keys: [],
+    rest: containers.keysOf(collection as Collection),
+  }))
+  while (keys.length <= position) keys.push(rest.next().value)
+  return keys[position]
 }

@@ -45,6 +45,8 @@ export class Containers {
   readonly #shadows = new Map<object, Shadow>()
   /** The number of unused slots. Few arrays have any. */
   readonly #fronts = new WeakMap<unknown[], number>()
+  /** Whether any array has ever had some. */
+  #hasFronts = false
 
   /** Call it for the latest layer first. */
   undo({ undos }: Layer): void {
@@ -55,6 +57,11 @@ export class Containers {
   /** Whether an object can be read directly, because it has neither a shadow nor unused slots. */
   isAsSeen(object: object): boolean {
     return Array.isArray(object) ? this.#frontOf(object) === 0 : this.#shadowOf(object) === undefined
+  }
+
+  /** Whether that holds for all objects. */
+  get areAllAsSeen(): boolean {
+    return this.#shadows.size === 0 && !this.#hasFronts
   }
 
   // Keyed containers
@@ -193,6 +200,7 @@ export class Containers {
     }
     overwrite(array, front, items)
     this.#fronts.set(array, front)
+    this.#hasFronts = true
     if (2 * front > array.length) this.#dropFront(array)
   }
 

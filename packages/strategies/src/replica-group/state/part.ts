@@ -66,15 +66,20 @@ function isPart(key: unknown): key is Part {
 /** An item is searched this far from the expected index, before its whole array is listed. */
 const NEAR = 64
 
+/** The items of a container that have been passed. */
+interface Places {
+  readonly places: Map<unknown, number>
+  readonly rest: Iterator<unknown>
+  count: number
+}
+
 /** Finds the places of objects, and passes each container at most once. */
 class Finder {
   readonly #containers: Containers
-  readonly #listed = new Map<
-    object,
-    { readonly places: Map<unknown, number>; readonly rest: Iterator<unknown>; count: number }
-  >()
+  /** Most writes need neither map. */
+  #listed: Map<object, Places> | null = null
   /** How far the latest item of each array was from its index. */
-  readonly #shifts = new Map<object, number>()
+  #shifts: Map<object, number> | null = null
 
   constructor(containers: Containers) {
     this.#containers = containers
@@ -83,6 +88,7 @@ class Finder {
   indexIn(array: unknown[], item: object, index: number): number {
     const containers = this.#containers
     if (containers.at(array, index) === item) return index
+    this.#shifts ??= new Map()
     const expected = index + (this.#shifts.get(array) ?? 0)
     for (let distance = 0; distance < NEAR; distance++)
       for (const near of [expected + distance, expected - distance]) {
@@ -98,6 +104,7 @@ class Finder {
   }
 
   #placeOf(wanted: object, container: object, list: () => Iterator<unknown>): number {
+    this.#listed ??= new Map()
     const listed = this.#listed.getOrInsertComputed(container, () => ({ places: new Map(), rest: list(), count: 0 }))
     while (!listed.places.has(wanted)) {
       const next = listed.rest.next()

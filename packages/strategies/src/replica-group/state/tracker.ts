@@ -8,7 +8,7 @@
 import { InvalidStateError } from '../errors.ts'
 import { type Changes, Operation, perform } from './changes.ts'
 import { type Containers, Layer } from './containers.ts'
-import { copyOf, NO_TREE, treeOf } from './copies.ts'
+import { copyOf, NO_TREE, type Resolver, treeOf } from './copies.ts'
 import { bytesOf, copyOfLeaf, flatten, kindOf, LEAF, OBJECT } from './graph.ts'
 import { PART, type Part, Route } from './part.ts'
 import { proxyOf } from './proxies.ts'
@@ -18,6 +18,9 @@ type Mode = 'setup' | 'query' | 'write'
 
 /** The codec takes no more objects in one entry. */
 const MAX_VALUES = 1_000_000
+
+/** It allocates no descriptor, which halves the time of the check: see `write64` of `npm run bench -- path --setups=actor`. */
+const getterOf = (Object.prototype as { __lookupGetter__?(key: string): unknown }).__lookupGetter__!
 
 export class Tracker {
   readonly containers: Containers
@@ -36,6 +39,8 @@ export class Tracker {
   /** The objects that the running write has stored, and that were not in the state. */
   readonly #stored = new Set<unknown>()
   #operations: unknown[] = []
+  readonly #copying: Resolver = { resolve: (value) => this.#objectInResult(value) }
+  readonly #sharing: Resolver = { ...this.#copying, shares: isProxy }
 
   /** @param title names the actor in errors */
   constructor(containers: Containers, root: object, title: string) {
@@ -112,13 +117,14 @@ export class Tracker {
     )
     const seen = new Set<object>()
     let values = 0
-    const trees = treeOf(operations, (object) => {
+    const resolve = (object: object): object | null => {
       values += Array.isArray(object) ? object.length : 1
       if (values > MAX_VALUES || seen.has(object) || this.#partOf(object) !== undefined) return null
       seen.add(object)
       if (kindOf(object) === OBJECT) this.#checkFields(object)
       return object
-    })
+    }
+    const trees = treeOf(operations, { resolve })
     return trees === NO_TREE ? null : (trees as unknown[])
   }
 
@@ -133,16 +139,22 @@ export class Tracker {
     return tokens
   }
 
-  /** Copies the result of the running call. It reads the objects behind the proxies where it can, which saves a proxy for each. */
-  copyResult(result: unknown): unknown {
+  /**
+   * Copies the result of the running call. It reads the objects behind the proxies where it can, which saves a proxy for each.
+   *
+   * @param isEncoded whether the result of this query is encoded before the state can change. It may then share the objects of the state
+   */
+  copyResult(result: unknown, isEncoded = false): unknown {
+    return copyOf(result, isEncoded && this.containers.areAllAsSeen ? this.#sharing : this.#copying)
+  }
+
+  #objectInResult(value: object): object | null {
+    const part = (value as { readonly [PART]?: Part })[PART]
+    if (part !== undefined) this.checkUse(part)
+    const object = part?.object ?? value
     // The copy of a date may have changes that are not recorded yet.
     const hasLeaves = this.#mode === 'write' && this.#leaves.length + this.#heldLeaves.length > 0
-    return copyOf(result, (value) => {
-      const part = (value as { readonly [PART]?: Part })[PART]
-      if (part !== undefined) this.checkUse(part)
-      const object = part?.object ?? value
-      return (hasLeaves && object instanceof Date) || !this.containers.isAsSeen(object) ? null : object
-    })
+    return (hasLeaves && object instanceof Date) || !this.containers.isAsSeen(object) ? null : object
   }
 
   /** The setup runs again after a write has replaced one of its objects. It would fail on every replica without a new one. */
@@ -161,7 +173,7 @@ export class Tracker {
 
   #checkFields(object: object): void {
     for (const key of Reflect.ownKeys(object))
-      if (typeof key === 'symbol' || Object.getOwnPropertyDescriptor(object, key)!.get !== undefined)
+      if (typeof key === 'symbol' || getterOf.call(object, key) !== undefined)
         this.refuse(`the state cannot save the field ${String(key)}, which is a getter or has a symbol as its key`)
   }
 
@@ -288,4 +300,8 @@ export class Tracker {
     parts.set(object, part)
     return part
   }
+}
+
+function isProxy(value: object): boolean {
+  return (value as { readonly [PART]?: Part })[PART] !== undefined
 }
