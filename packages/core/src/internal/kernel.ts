@@ -52,7 +52,7 @@ export { askTimeoutOf } from '../kernel/cell/incarnation.ts'
 export { LocalRef } from '../kernel/cell/local-ref.ts'
 export { isHandlers, promiseOf } from '../kernel/cell/promise-of.ts'
 export { onlyReads } from '../kernel/cell/reads.ts'
-export { abortSignalOf, waitingFor } from '../kernel/cell/resources.ts'
+export { abortSignalOf, passageFor } from '../kernel/cell/resources.ts'
 export { attach, attached } from '../kernel/cell/work.ts'
 
 // Asks and their failures
@@ -73,6 +73,7 @@ export {
 export { Attempt } from '../kernel/ask/attempt.ts'
 export { askingFor, callerIn, tellBy } from '../kernel/ask/caller.ts'
 export { type AbandonReason, askIn, loadOf, type Origin } from '../kernel/ask/origin.ts'
+export { type AskListener, askWith } from '../kernel/ask/passage.ts'
 export { type PendingAsk, reportingHeldUp } from '../kernel/ask/pending-ask.ts'
 export { asDeclined, isDeclined, isReplied, markReplied } from '../kernel/ask/replied.ts'
 
@@ -83,7 +84,7 @@ export { isInternal, resumeTrace, type TracedMessage, type WorkSpan } from '../k
 export { Admission, type DueAsk, type EarlierQueue, LATER_WORK } from '../kernel/overload/admission.ts'
 export type { AskLoad } from '../kernel/overload/ask-load.ts'
 export { overloadOf } from '../kernel/overload/gate.ts'
-export { dueAskOf, inScopeOf, type Overload, throughQueue } from '../kernel/overload/overload.ts'
+export { dueAskOf, inScopeOf, type Overload } from '../kernel/overload/overload.ts'
 export type { Refusals } from '../kernel/overload/overload-log.ts'
 
 // Time, disks, errors and options

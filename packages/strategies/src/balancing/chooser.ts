@@ -1,5 +1,12 @@
 import { AskError, type AskOptions, type Clock, type Ref } from '@troupe/core'
-import { isRestarting, queuedFor, runUntraced, threadLoadOf } from '@troupe/core/internal/kernel'
+import {
+  type AskListener,
+  askWith,
+  isRestarting,
+  queuedFor,
+  runUntraced,
+  threadLoadOf,
+} from '@troupe/core/internal/kernel'
 import type { AnyProtocol } from '../relay.ts'
 import { StrategyFailedError } from './errors.ts'
 import { ErrorLoad, type Recorded } from './recent-errors.ts'
@@ -161,55 +168,64 @@ export class Chooser<T extends Askable> {
 
   /** Asks the target that was picked last. */
   ask(target: T, name: string, payload: unknown, options: AskOptions, listener: OutcomeListener): void {
-    if (this.#hearsReports && target.reports === true)
-      return void this.#askToServe(target, name, payload, options, listener)
-    const sentMs = this.#clock.now()
+    const reports = this.#hearsReports && target.reports === true
+    const atMost = reports && listener.rejections < MAX_REJECTIONS ? this.#atMost : Number.POSITIVE_INFINITY
+    const sent = new Sent(
+      this,
+      target,
+      listener,
+      this.#clock.now(),
+      options.timeoutMs,
+      this.#isComparable,
+      reports ? atMost : null,
+    )
     this.#choices.started(target)
-    this.#settle(target, target.ref.ask(name, payload, options), sentMs, options, listener, (value) => {
+    if (!reports) askWith(target.ref, name, payload, options, sent)
+    else if (atMost === Number.POSITIVE_INFINITY) askWith(target.ref, '$serve', [name, payload], options, sent)
+    else askWith(target.ref, '$serve', [name, payload, atMost], options, sent)
+  }
+
+  /** For {@link Sent}. */
+  answered(sent: Sent<T>, value: unknown): void {
+    const { target, listener, sentMs } = sent
+    try {
+      if (sent.atMost !== null) return void this.#served(sent, value)
       listener.answered(value, this.#answered(target, sentMs, null))
       // It did not report its load when it joined: it may have been starting.
       if (this.#hearsReports && target.reports === null && !this.#asked.has(target)) this.#askForLoad(target)
-    })
+    } catch (thrown) {
+      this.#strategyFailed(listener, thrown)
+    }
   }
 
-  /** Asks a target that reports its load with each answer. */
-  #askToServe(target: T, name: string, payload: unknown, options: AskOptions, listener: OutcomeListener): void {
-    const atMost = listener.rejections < MAX_REJECTIONS ? this.#atMost : Number.POSITIVE_INFINITY
-    const request = atMost === Number.POSITIVE_INFINITY ? [name, payload] : [name, payload, atMost]
-    const sentMs = this.#clock.now()
-    this.#choices.started(target)
-    this.#settle(target, target.ref.ask('$serve', request, options), sentMs, options, listener, (answer) => {
-      if (isServed(answer)) {
-        listener.answered(answer[0], this.#answered(target, sentMs, [answer[1], answer[2]]))
-        return
-      }
-      this.#choices.ended(target)
-      // Not a node, but an actor that answers every message with a list: a node takes a request without `atMost`.
-      if (isLoad(answer) && atMost < Number.POSITIVE_INFINITY) this.#report(target, answer, this.#clock.now())
-      else target.reports = false
-      listener.rejected()
-    })
+  /** The answer of a target that reports its load with each answer. */
+  #served({ target, listener, sentMs, atMost }: Sent<T>, answer: unknown): void {
+    if (isServed(answer))
+      return void listener.answered(answer[0], this.#answered(target, sentMs, [answer[1], answer[2]]))
+    this.#choices.ended(target)
+    // Not a node, but an actor that answers every message with a list: a node takes a request without `atMost`.
+    if (isLoad(answer) && atMost! < Number.POSITIVE_INFINITY) this.#report(target, answer, this.#clock.now())
+    else target.reports = false
+    listener.rejected()
   }
 
-  #settle(
-    target: T,
-    answer: Promise<unknown>,
-    sentMs: number,
-    { timeoutMs }: AskOptions,
-    listener: OutcomeListener,
-    answered: (value: unknown) => void,
-  ): void {
-    const isComparable = this.#isComparable
-    answer
-      .then(answered, (error) => {
-        const verdict = error instanceof AskError ? verdictOf(error) : 'answered'
-        if (verdict === 'overloaded' && timeoutMs !== undefined)
-          this.#errorLoad?.refused(target, sentMs, timeoutMs, this.#clock.now())
-        const isPassedOn = verdict === 'unhandled' && listener.findsHandler === true
-        listener.failed(error, verdict, this.#failed(target, sentMs, verdict, isComparable && !isPassedOn))
-      })
-      // The strategy threw when it was told the outcome: the asker has to get an answer all the same.
-      .catch((error) => listener.failed(this.#failure(error), 'answered', this.#clock.now()))
+  /** For {@link Sent}. */
+  failed({ target, listener, sentMs, timeoutMs, isComparable }: Sent<T>, error: unknown): void {
+    try {
+      const verdict = error instanceof AskError ? verdictOf(error) : 'answered'
+      if (verdict === 'overloaded' && timeoutMs !== undefined)
+        this.#errorLoad?.refused(target, sentMs, timeoutMs, this.#clock.now())
+      const isPassedOn = verdict === 'unhandled' && listener.findsHandler === true
+      listener.failed(error, verdict, this.#failed(target, sentMs, verdict, isComparable && !isPassedOn))
+    } catch (thrown) {
+      this.#strategyFailed(listener, thrown)
+    }
+  }
+
+  /** The strategy threw when it was told the outcome: the asker has to get an answer all the same. */
+  #strategyFailed(listener: OutcomeListener, thrown: unknown): void {
+    // The answer may have come from a handler, which must not get an error of this call.
+    void Promise.resolve().then(() => listener.failed(this.#failure(thrown), 'answered', this.#clock.now()))
   }
 
   /** @returns the present time, as the caller needs it too, and reading a clock costs more than a pick */
@@ -277,6 +293,45 @@ export class Chooser<T extends Askable> {
       .catch((error) => {
         this.#fault = error
       })
+  }
+}
+
+/** An ask that a target has. */
+class Sent<T extends Askable> implements AskListener {
+  readonly target: T
+  readonly listener: OutcomeListener
+  readonly sentMs: number
+  readonly timeoutMs: number | undefined
+  /** Whether another target could have got it. */
+  readonly isComparable: boolean
+  /** The load above which the target rejects it; null unless the target reports its load. */
+  readonly atMost: number | null
+  readonly #chooser: Chooser<T>
+
+  constructor(
+    chooser: Chooser<T>,
+    target: T,
+    listener: OutcomeListener,
+    sentMs: number,
+    timeoutMs: number | undefined,
+    isComparable: boolean,
+    atMost: number | null,
+  ) {
+    this.#chooser = chooser
+    this.target = target
+    this.listener = listener
+    this.sentMs = sentMs
+    this.timeoutMs = timeoutMs
+    this.isComparable = isComparable
+    this.atMost = atMost
+  }
+
+  answered(value: unknown): void {
+    this.#chooser.answered(this, value)
+  }
+
+  failed(error: unknown): void {
+    this.#chooser.failed(this, error)
   }
 }
 

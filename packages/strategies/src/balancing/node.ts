@@ -12,7 +12,8 @@ import {
   type Supervision,
 } from '@troupe/core'
 import {
-  askingFor,
+  type AskListener,
+  askWith,
   asRouter,
   captureContext,
   checkOptions,
@@ -25,11 +26,10 @@ import {
   is,
   isOverloaded,
   isStopping,
+  passageFor,
   queuedFor,
   relayedByRouter,
   TrackedTell,
-  throughQueue,
-  waitingFor,
 } from '@troupe/core/internal/kernel'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, dropTell, refuse, warnOfTell, withRole } from '../relay.ts'
@@ -104,7 +104,7 @@ interface Tell extends Pick<Ask, 'name' | 'payload' | 'caller' | 'context'> {
 
 /**
  * Hosts a service. It limits the number of requests in the service, queues some more, rejects the rest, reports its
- * load, and drains. It has the protocol of the service. A request costs one more ask.
+ * load, and drains. It has the protocol of the service.
  *
  * A node that stops rejects the asks that its service has not begun, so that a balancer sends them to another node; with `drain`
  * it serves them. Its tells, and the asks in progress, may finish until `stopTimeoutMs`.
@@ -166,9 +166,18 @@ class Node {
   /** The callers that wait for the end of draining; null before it begins. */
   #drained: Deferred<void>[] | null = null
   #whenIdle: (() => void) | null = null
-  readonly #forService: EarlierQueue['node'] = {
-    backlogFactor: () => 1 + this.#queued / this.#limits.maxInFlight,
-    waitedAtService: (timeoutMs, hasGrown) => this.#admission.waitedAtService(timeoutMs, hasGrown),
+  /** The queue of this node, as the service sees it for an ask that has not waited. */
+  readonly #bypassed: EarlierQueue = {
+    waitedMs: 0,
+    roundTripMs: 0,
+    node: {
+      backlogFactor: () => 1 + this.#queued / this.#limits.maxInFlight,
+      waitedAtService: (timeoutMs, hasGrown) => this.#admission.waitedAtService(timeoutMs, hasGrown),
+    },
+  }
+  readonly #outcomes: Outcomes = {
+    answered: (ask, value) => this.#askAnswered(ask, value),
+    failed: (ask, error) => this.#askFailed(ask, error),
   }
 
   constructor(
@@ -223,12 +232,13 @@ class Node {
       this.#admission.wasFull()
       return this.#refuse(name, this.#fullError())
     }
+    const nowMs = clock.now()
     const ask = {
       name,
       payload,
       caller,
       reply: this.#ctx.reply(),
-      dueMs: clock.now() + remainingMs,
+      dueMs: nowMs + remainingMs,
       reports,
       tellsBefore: this.#tellsTaken + this.#tells.size,
       context,
@@ -237,7 +247,7 @@ class Node {
     }
     if (this.#hasRoom) {
       this.#admission.bypass(ask)
-      this.#serveAsk(ask)
+      this.#serveAsk(ask, nowMs)
     } else {
       this.#admission.enter(ask)
       this.#asks.push(ask)
@@ -328,33 +338,36 @@ class Node {
     this.#next()
   }
 
-  #serveAsk({ name, payload, caller, reply, dueMs, reports, arrival, onEnd }: Ask): void {
-    const nowMs = this.#ctx.clock.now()
+  #serveAsk(ask: Ask, nowMs: number): void {
+    const { name, payload, caller, reply, dueMs, arrival } = ask
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
-    const options = askingFor(caller, waitingFor(reply, timeoutMs))
-    const waitedMs = arrival === null ? 0 : arrival.timeoutMs - timeoutMs
-    const queue = { waitedMs, roundTripMs: arrival?.roundTripMs ?? 0, node: this.#forService }
-    this.#service.ask(name, payload, throughQueue(options, queue)).then(
-      (value) => {
-        onEnd?.()
-        this.#answered++
-        this.#inFlight--
-        this.#meter.answered(this.#ctx.clock.now())
-        reply.resolve(reports ? [value, ...this.$load()] : value)
-        this.#next()
-      },
-      (error) => {
-        const refusal = this.#refusalFor(error)
-        if (refusal === null && !isOverloaded(error.cause)) this.#failed++
-        else this.#refused++
-        if (error.outcome !== 'not-sent' || error.reason === 'timeout') onEnd?.()
-        // Not measured: a service that fails fast is not fast.
-        this.#inFlight--
-        reply.reject(refusal ?? relayedByRouter(error))
-        this.#next()
-      },
-    )
+    const queue =
+      arrival === null
+        ? this.#bypassed
+        : { waitedMs: arrival.timeoutMs - timeoutMs, roundTripMs: arrival.roundTripMs, node: this.#bypassed.node }
+    const passage = passageFor(this.#ctx, reply, timeoutMs, caller).through(queue)
+    askWith(this.#service, name, payload, passage, new Served(this.#outcomes, ask))
+  }
+
+  #askAnswered({ reply, reports, onEnd }: Ask, value: unknown): void {
+    onEnd?.()
+    this.#answered++
+    this.#inFlight--
+    this.#meter.answered(this.#ctx.clock.now())
+    reply.resolve(reports ? [value, ...this.$load()] : value)
+    this.#next()
+  }
+
+  #askFailed({ reply, onEnd }: Ask, error: AskError): void {
+    const refusal = this.#refusalFor(error)
+    if (refusal === null && !isOverloaded(error.cause)) this.#failed++
+    else this.#refused++
+    if (error.outcome !== 'not-sent' || error.reason === 'timeout') onEnd?.()
+    // Not measured: a service that fails fast is not fast.
+    this.#inFlight--
+    reply.reject(refusal ?? relayedByRouter(error))
+    this.#next()
   }
 
   /** Returns the error for a request that the service has never seen, as if the node had rejected it. */
@@ -400,15 +413,19 @@ class Node {
   #next(): void {
     if (this.#inFlight === 0) this.#whenIdle?.()
     if (this.#isClosed) return
-    this.#dropExpired()
+    if (this.#asks.length > 0) this.#dropExpired()
+    if (this.#queued > 0) this.#serveQueued()
+    if (this.#inFlight === 0) this.#becameIdle()
+    this.#endIfDrained()
+  }
+
+  #serveQueued(): void {
     const ask = this.#takeAsk()
-    if (ask !== undefined) ask.context(() => this.#serveAsk(ask))
+    if (ask !== undefined) ask.context(() => this.#serveAsk(ask, this.#ctx.clock.now()))
     else if (this.#tells.size > 0) {
       const tell = this.#takeTell()
       tell.context(() => this.#serveTell(tell))
     }
-    if (this.#inFlight === 0) this.#becameIdle()
-    this.#endIfDrained()
   }
 
   /** Removes the next ask that can still be answered in time, unless a tell comes first. */
@@ -447,6 +464,30 @@ class Node {
     for (const reply of this.#drained) reply.resolve()
     this.#drained = []
     this.#ctx.stop()
+  }
+}
+
+interface Outcomes {
+  answered(ask: Ask, value: unknown): void
+  failed(ask: Ask, error: AskError): void
+}
+
+/** An ask that the service has. */
+class Served implements AskListener {
+  readonly #outcomes: Outcomes
+  readonly #ask: Ask
+
+  constructor(outcomes: Outcomes, ask: Ask) {
+    this.#outcomes = outcomes
+    this.#ask = ask
+  }
+
+  answered(value: unknown): void {
+    this.#outcomes.answered(this.#ask, value)
+  }
+
+  failed(error: unknown): void {
+    this.#outcomes.failed(this.#ask, error as AskError)
   }
 }
 

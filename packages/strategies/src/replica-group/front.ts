@@ -2,6 +2,7 @@ import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, 
 import {
   builtIn,
   currentAsk,
+  encodesAnswer,
   explainTimeout,
   type Handler,
   type OutputRequest,
@@ -40,7 +41,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
   const definition = actor(
     protocol<Front>(facade.id),
     (ctx) => {
-      const client = new Client(ctx, `replica group "${name}"`, true)
+      const client: Client = new Client(ctx, `replica group "${name}"`, true, () => whyLate())
       const told = new ToldWrites(ctx, `replica group "${name}"`)
       /** Changes with `$routed`, so that no request overtakes the stashed ones. */
       let route: Pick<Route, 'history' | 'conflict'> = { history: null, conflict: null }
@@ -50,7 +51,7 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
         if (local === null || history !== route.history) return client.add(query, 'recentRead')
         if (!client.mayReadFrom(local)) return client.add(query, 'recentRead', local.isRecent)
         try {
-          return local.answer(query)
+          return local.answer(query, encodesAnswer(ctx))
         } catch (error) {
           return ctx.replyError(error)
         }
@@ -75,8 +76,10 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
           const isTold = kind === 'write' && ctx.remainingMs === null
           const refusal = refusalOf(kind)
           if (refusal !== null) return isTold ? told.add(message).reject(refusal) : ctx.replyError(refusal)
-          explainTimeout(ctx, whyLate)
-          if (route.history === null || isHeld()) return ctx.stash()
+          if (route.history === null || isHeld()) {
+            explainTimeout(ctx, whyLate)
+            return ctx.stash()
+          }
           const wrapped = facade.wrap(message, payload, kind === 'write' ? currentAsk(ctx)?.requestId : undefined)
           if (kind === 'read' && reads === 'any') return readRecent(wrapped)
           return isTold ? client.addTold(wrapped, told.add(message)) : client.add(wrapped, kind)

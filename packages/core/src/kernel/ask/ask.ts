@@ -14,9 +14,6 @@ export interface AskOptions {
   readonly signal?: AbortSignal
 }
 
-/** Marks options of an ask that a `node` passes on. Its value is the ask's `AskLoad.earlierQueue`. @internal */
-export const EARLIER_QUEUE: unique symbol = Symbol.for('troupe.earlierQueue')
-
 /** Marks options of an ask that a router makes in place of another. Its value is the `Origin` of that one. @internal */
 export const IN_PLACE_OF: unique symbol = Symbol.for('troupe.inPlaceOf')
 

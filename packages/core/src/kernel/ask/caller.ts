@@ -58,7 +58,7 @@ export function tellBy(caller: Caller | null, name: string): Origin | null {
 }
 
 /** An option of an ask that passes a client's message on. No decoded value has a symbol, so no client can set it. */
-const FOR_CALLER: unique symbol = /* @__PURE__ */ Symbol.for('troupe.forCaller')
+export const FOR_CALLER: unique symbol = /* @__PURE__ */ Symbol.for('troupe.forCaller')
 
 /** The options of an ask that passes a message on, in the name of its caller. */
 export function askingFor<O extends object>(caller: Caller | null, options: O): O {

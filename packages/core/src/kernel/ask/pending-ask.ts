@@ -18,6 +18,7 @@ import {
 import { abandonHandled, endedWithAsker, markHandlerRan, markNoHandlerRan } from './ask-failure.ts'
 import type { Caller } from './caller.ts'
 import { type AbandonReason, askIn, loadOf, type Origin } from './origin.ts'
+import { Passage } from './passage.ts'
 
 /** The asked ref. It makes its path only when somebody reads it. */
 export interface Asked {
@@ -106,6 +107,8 @@ class More {
   scope: Scope | null = null
   roundTripMs = 0
   earlierQueue: EarlierQueue | null = null
+  /** Gets the outcome in place of a promise. */
+  passage: Passage | null = null
   requestId?: string
 }
 
@@ -210,7 +213,11 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   }
 
   /** The promise of the answer, whose type only the caller knows. To be called once. */
-  answer(): Promise<never> {
+  answer(options?: object): Promise<never> {
+    if (options instanceof Passage && options.take(this.#target)) {
+      this.rare.passage = options
+      return NO_ANSWER
+    }
     const answer = new Answer(keepResolve)
     this.#resolve = resolveOfLast
     // It would keep the answer, which may be large, until the next ask.
@@ -465,11 +472,15 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
 
   /** Answers whoever waits. */
   protected succeedWith(value: unknown): void {
-    this.#resolve(value)
+    const passage = this.takePassage()
+    if (passage === null) this.#resolve(value)
+    else passage.answered(value)
   }
 
   /** Fails whoever waits. */
   protected failWith(makeError: () => Error): void {
+    const passage = this.takePassage()
+    if (passage !== null) return void this.#target.unawaited.failing(makeError).catch((error) => passage.failed(error))
     this.#resolve(
       this.#target.unawaited.failing(() => {
         const error = makeError()
@@ -480,6 +491,15 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
         return error
       }),
     )
+  }
+
+  /** An ask that was given up is kept for its late answer, and must not keep the request. */
+  protected takePassage(): Passage | null {
+    const more = this.#more
+    if (more === null) return null
+    const { passage } = more
+    more.passage = null
+    return passage
   }
 
   /** Null where nobody knows who asks. */
@@ -521,6 +541,9 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
     return this.#more
   }
 }
+
+/** Returned to `askWith`, which ignores it. */
+const NO_ANSWER = undefined as never
 
 function nobody(): void {}
 

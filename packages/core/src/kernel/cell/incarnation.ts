@@ -311,6 +311,12 @@ export class Incarnation implements Context<AnyProtocol> {
   forward(to: AnyRef, name?: string, payload?: unknown): Forwarded {
     this.check('forward')
     const target = asActorRef(to)
+    if (this.isAfterAwait) return this.forwardLate(target, name, payload)
+    forward(this.#cell, takeCurrent(this.#cell), target, name, payload)
+    return Forwarded.instance
+  }
+
+  protected forwardLate(target: ActorRef<never>, name: string | undefined, payload: unknown): Forwarded {
     // An immediate forward keeps its order with the handler's further messages.
     return this.answer('forward', (message) => forward(this.#cell, message, target, name, payload), this.isOnlyWork)
   }
@@ -507,6 +513,7 @@ const INTERNAL: ReadonlySet<string> = new Set([
   'owe',
   'answer',
   'late',
+  'forwardLate',
   'end',
   'check',
   'workFailed',

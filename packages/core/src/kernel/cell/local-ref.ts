@@ -2,13 +2,13 @@ import { wrongName } from '../actor/protocol.ts'
 import { ActorRef } from '../actor/ref.ts'
 import type { Watcher } from '../actor/watcher.ts'
 import type { UnawaitedAsks } from '../ask/answer.ts'
-import { type AskOptions, EARLIER_QUEUE, REQUEST_ID, wrongWaitOptions } from '../ask/ask.ts'
+import { type AskOptions, REQUEST_ID, wrongWaitOptions } from '../ask/ask.ts'
 import { callerIn } from '../ask/caller.ts'
 import { Asker, NestedAsk, turnOf } from '../ask/nested-ask.ts'
 import { type OfferOptions, PendingOffer, QUEUED, refusedOffer } from '../ask/offer.ts'
 import { type Envelope, envelopeOf, nameOf, type Origin, originOf } from '../ask/origin.ts'
+import { Passage } from '../ask/passage.ts'
 import { PendingAsk } from '../ask/pending-ask.ts'
-import type { EarlierQueue } from '../overload/admission.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
 
 export const SELF_ASK = 'an actor cannot ask itself, because that would deadlock; call a function directly, or use tell'
@@ -66,7 +66,7 @@ export class LocalRef<P> extends ActorRef<P> {
     const { running } = dispatcher
     if (running instanceof Asker) return this.askBy(running, name, payload, options)
     const pending = new PendingAsk(this, name, options?.timeoutMs ?? askTimeoutMs)
-    const answer = pending.answer()
+    const answer = pending.answer(options)
     // The clock need not be read for each ask: the dispatcher does so before any slice is over.
     if (timers.addLazy(pending, pending.timeoutMs)) dispatcher.checkClockSoon()
     if (options !== undefined) applyMarks(pending, options)
@@ -103,7 +103,7 @@ export class LocalRef<P> extends ActorRef<P> {
     const target = this.#cell
     const { dispatcher, timers, askTimeoutMs, waits } = target.host
     const pending = new NestedAsk(this, name, options?.timeoutMs ?? askTimeoutMs, asker, turnOf(asker, dispatcher))
-    const answer = pending.answer()
+    const answer = pending.answer(options)
     if (target instanceof Asker) {
       if (target === asker) pending.giveUp('self-ask', SELF_ASK)
       pending.at = target
@@ -164,7 +164,7 @@ export class LocalRef<P> extends ActorRef<P> {
 
 /** Applies the options that only Troupe's own actors set. */
 function applyMarks(pending: PendingAsk, options: AskOptions): void {
-  if (EARLIER_QUEUE in options) pending.cameThrough(options[EARLIER_QUEUE] as EarlierQueue)
+  if (options instanceof Passage && options.earlierQueue !== null) pending.cameThrough(options.earlierQueue)
   if (REQUEST_ID in options) pending.requestId = options[REQUEST_ID] as string
   pending.actFor(callerIn(options)).inPlaceOf(options)
 }

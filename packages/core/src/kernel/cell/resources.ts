@@ -6,13 +6,14 @@ import { RenewedMap, RenewedSet } from '../../host/renewed.ts'
 import type { Cancellable } from '../../host/runtime.ts'
 import type { Logger } from '../actor/logger.ts'
 import { type Deferred, StandsForAnswer } from '../actor/protocol.ts'
-import type { ActorRef } from '../actor/ref.ts'
+import type { ActorRef, AnyRef } from '../actor/ref.ts'
 import { ActorTimer } from '../actor/timer.ts'
 import type { Terminated, Watcher } from '../actor/watcher.ts'
-import { type AskOptions, IN_PLACE_OF } from '../ask/ask.ts'
 import { failFor, refuse } from '../ask/ask-failure.ts'
+import type { Caller } from '../ask/caller.ts'
 import { LateAnswers } from '../ask/late-answers.ts'
 import { askIn, isAwaited, type Origin, OwnMessage } from '../ask/origin.ts'
+import { Passage } from '../ask/passage.ts'
 import type { Message } from './answering.ts'
 import { markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
@@ -319,12 +320,21 @@ export class OwedReply extends StandsForAnswer implements Deferred<unknown> {
 
 bindOnAccess(OwedReply.prototype)
 
-/** The options of an ask that a router makes in place of the ask behind `reply`. They share an abort, and the cause of a timeout. */
-export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): AskOptions {
+/**
+ * The options of an ask that a built-in actor makes in place of the ask behind `reply`, in the name of its caller. The two share an abort,
+ * and the cause of a timeout.
+ */
+export function passageFor(
+  { self }: { readonly self: AnyRef },
+  reply: Deferred<unknown> | null,
+  timeoutMs: number,
+  caller: Caller | null,
+): Passage {
   const origin = reply instanceof OwedReply ? reply.origin : null
-  const options = { timeoutMs, [IN_PLACE_OF]: origin }
+  const passage = new Passage((self as LocalRef<never>).target.host.dispatcher, timeoutMs, origin, caller)
   const signal = abortSignalOf(origin)
-  return signal === null ? options : { ...options, signal }
+  if (signal !== null) passage.signal = signal
+  return passage
 }
 
 /**
@@ -334,7 +344,10 @@ export function waitingFor(reply: Deferred<unknown> | null, timeoutMs: number): 
  */
 export function abortSignalOf(origin: Origin | null): AbortSignal | null {
   const ask = origin && askIn(origin)
-  if (ask?.isAbortable !== true) return null
+  return ask?.isAbortable === true ? signalOf(ask) : null
+}
+
+function signalOf(ask: Origin): AbortSignal {
   const controller = new AbortController()
   if (ask.remainingMs() === 0) controller.abort()
   else ask.whenAborted!(() => controller.abort())

@@ -29,6 +29,8 @@ export class WaitGraph {
 
   /** `ask` has been put into the mailbox of an actor of this node, which has asks of its own under way. */
   asked(ask: NestedAsk): void {
+    // Most asked actors have only deferred replies, which keep no mailbox waiting.
+    if (ask.at !== ask.asker && ask.at?.pendingTurn === NO_TURN) return
     const circle = circleOf(ask)
     if (circle === null) return
     // The asker may yet go on without waiting, and the asked one may take the message. Both are settled once all

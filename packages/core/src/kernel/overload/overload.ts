@@ -2,9 +2,8 @@ import { OVERLOADED, ReplyError } from '../../host/errors.ts'
 import type { Cancellable, Runtime } from '../../host/runtime.ts'
 import { currentScope, runInScope, type Scope } from '../../host/scope.ts'
 import type { TimerQueue } from '../../host/timer-queue.ts'
-import { type AskOptions, EARLIER_QUEUE } from '../ask/ask.ts'
 import { isAwaited, loadOf, type Origin } from '../ask/origin.ts'
-import { Admission, type DueAsk, type EarlierQueue, hasWaited, spareMs } from './admission.ts'
+import { Admission, type DueAsk, hasWaited, spareMs } from './admission.ts'
 import { InFlightLimit } from './in-flight-limit.ts'
 import type { Lanes } from './lanes.ts'
 import { type Miss, OverloadLog, type Refusals } from './overload-log.ts'
@@ -145,13 +144,6 @@ export function dueAskOf(
   const { timeoutMs = remainingMs, roundTripMs = 0, earlierQueue = null } = loadOf(origin) ?? {}
   const waitedMs = earlierQueue?.waitedMs ?? 0
   return { name, timeoutMs: waitedMs + timeoutMs, remainingMs, roundTripMs, earlierQueue }
-}
-
-/** Marks the options of an ask that comes out of a queue. It changes them, because a copy would slow each request of a `node`. */
-export function throughQueue(options: AskOptions, queue: EarlierQueue): AskOptions {
-  const marked: AskOptions & { [EARLIER_QUEUE]?: EarlierQueue } = options
-  marked[EARLIER_QUEUE] = queue
-  return marked
 }
 
 /** Calls the handler of an ask, whose own asks then inherit its `heldLimits`. */

@@ -108,12 +108,12 @@ export class RemoteRef<P> extends ActorRef<P> {
     // the end of the turn, so a busy handler does not use up the time of its own asks.
     if (running instanceof Asker) {
       const nested = new NestedAsk(this, name, timeoutMs, running, turnOf(running, dispatcher))
-      answer = nested.answer()
+      answer = nested.answer(options)
       if (nested.startLocally(timers, envelope)) dispatcher.checkClockSoon()
       pending = nested
     } else {
       pending = new PendingAsk(this, name, timeoutMs)
-      answer = pending.answer()
+      answer = pending.answer(options)
       if (timers.addLazy(pending, timeoutMs)) dispatcher.checkClockSoon()
     }
     this.#ask(payload, pending.actFor(callerIn(options)).inPlaceOf(options), options?.signal)

@@ -1,5 +1,5 @@
 import { actor, alwaysResume, type Context, type Deferred, relayed } from '@troupe/core'
-import { type ActorRef, askingFor, waitingFor } from '@troupe/core/internal/kernel'
+import { type ActorRef, passageFor } from '@troupe/core/internal/kernel'
 import { internalsOf } from '@troupe/core/internal/operations'
 import { pause } from '../../time/sleep.ts'
 import type { EntityTypes } from '../api/types.ts'
@@ -53,15 +53,15 @@ export class Fronts {
 
   /** Forwards the current message of an actor in the name of its caller. */
   pass(
-    ctx: Pick<Context<object>, 'caller' | 'remainingMs' | 'reply'>,
+    ctx: Pick<Context<object>, 'self' | 'caller' | 'remainingMs' | 'reply'>,
     { key, name, payload, id }: ClientRequest,
   ): unknown {
     const { caller, remainingMs: timeoutMs } = ctx
     const entity = this.#types.refTo<Record<string, (payload: unknown) => unknown>>(this.#router.type, key)
     if (timeoutMs === null) return this.#router.tell(entity, name, payload, caller)
     const reply = ctx.reply<unknown>()
-    const waiting = waitingFor(reply, timeoutMs)
-    const answer = entity.ask(name, payload, askingFor(caller, id === undefined ? waiting : { ...waiting, id }))
+    const waiting = passageFor(ctx, reply, timeoutMs, caller)
+    const answer = entity.ask(name, payload, id === undefined ? waiting : { ...waiting, id })
     return this.relay(answer, reply)
   }
 

@@ -1,13 +1,12 @@
 import { AskError, type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
 import {
-  askingFor,
   type Backlog,
   finishBeforeStop,
   isStopping,
   onAbort,
+  passageFor,
   relayedByRouter,
   tryTell,
-  waitingFor,
 } from '@troupe/core/internal/kernel'
 import { hasRoomFor, isNodeDown } from '@troupe/core/internal/network'
 import { hasWithdrawn, warnLimited } from '@troupe/core/internal/operations'
@@ -99,8 +98,10 @@ export class Sender implements Backlog {
 
   /** Sends queued requests, in order, for as long as their targets are available. */
   sendQueued(): void {
-    if (this.queue.size === 0) return
-    const nowMs = this.#ctx.clock.now()
+    if (this.queue.size > 0) this.#sendQueued(this.#ctx.clock.now())
+  }
+
+  #sendQueued(nowMs: number): void {
     this.#followTargets(nowMs)
     // The first request without an owner may have to wait although a target is available.
     let isFirstWaiting = false
@@ -214,10 +215,9 @@ export class Sender implements Backlog {
     const copy = new Copy(this, request, target, abort, isTrial, nowMs)
     request.copies = request.copies.length === 0 ? [copy] : [...request.copies, copy]
     request.tried = request.tried.length === 0 ? [target] : [...request.tried, target]
-    const waiting = waitingFor(request.reply, timeoutMs)
-    if (abort !== null && waiting.signal !== undefined) onAbort(waiting.signal, () => abort.abort())
-    const options = abort === null ? waiting : { ...waiting, signal: abort.signal }
-    this.chooser.ask(target, request.name, request.payload, askingFor(request.caller, options), copy)
+    const passage = passageFor(this.#ctx, request.reply, timeoutMs, request.caller)
+    if (abort !== null) passage.signal = following(abort, passage.signal)
+    this.chooser.ask(target, request.name, request.payload, passage, copy)
   }
 
   /** Sends a slow request to a second target as well, if one is available. */
@@ -413,6 +413,12 @@ export class Sender implements Backlog {
     this.#isClosed = true
     this.queue.close()
   }
+}
+
+/** Returns the signal of `abort`, which `signal` aborts too. */
+function following(abort: AbortController, signal: AbortSignal | undefined): AbortSignal {
+  if (signal !== undefined) onAbort(signal, () => abort.abort())
+  return abort.signal
 }
 
 function isNotSent(error: unknown): boolean {

@@ -10,16 +10,16 @@ import {
   type Ref,
 } from '@troupe/core'
 import {
-  askingFor,
   captureContext,
   Forwarded,
   is,
   type OptionCheck,
+  passageFor,
+  type RequestContext,
   relay,
   relayedByRouter,
   type SharedQueue,
   threadLoadOf,
-  waitingFor,
 } from '@troupe/core/internal/kernel'
 import { isNodeDown } from '@troupe/core/internal/network'
 import { type AnyProtocol, passOn, refuse, refuseObserver, warnOfTell } from '../../relay.ts'
@@ -33,7 +33,7 @@ import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 /** How a router chooses. */
 export interface RouterOptions {
   /**
-   * Chooses the routee for each message. The router proxies each ask to count it, which costs one extra ask. Errors reach the
+   * Chooses the routee for each message. The router hears the end of each ask, to count it. Errors reach the
    * caller unchanged. It only forwards asks for a strategy that needs no feedback, such as `RoundRobin`.
    *
    * Tells and messages that bypass the router never count as in flight.
@@ -147,7 +147,7 @@ export class Router {
   }
 
   #route(name: string, payload: unknown): unknown {
-    if (this.#open !== null) return this.#opened(() => this.#route(name, payload))
+    if (this.#open !== null) return this.#routeWhenOpen(name, payload)
     if (name.startsWith('$')) return refuse(this.#ctx, name, new UnknownControlError(this.#ctx.self.path, name))
     const refused = refuseObserver(this.#ctx, name, payload)
     if (refused !== null) return refused
@@ -172,6 +172,10 @@ export class Router {
     if (remainingMs === null) return passOn(this.#ctx, target.ref, name, payload, this.#ctx.caller)
     if (this.#counts) return this.#relay(target, name, payload, remainingMs)
     return relay(this.#ctx, target.ref, name, payload)
+  }
+
+  #routeWhenOpen(name: string, payload: unknown): Promise<unknown> {
+    return this.#opened(() => this.#route(name, payload))
   }
 
   #pick(name: string, payload: unknown, mayWait: boolean): Member | undefined {
@@ -227,7 +231,8 @@ export class Router {
   #relay(target: Member, name: string, payload: unknown, remainingMs: number): unknown {
     const reply = this.#ctx.reply<unknown>()
     const { caller, clock } = this.#ctx
-    this.#ask(target, { name, payload, caller, reply, dueMs: clock.now() + remainingMs, rejections: 0 })
+    const context = captureContext(this.#ctx)
+    this.#ask(target, { name, payload, caller, context, reply, dueMs: clock.now() + remainingMs, rejections: 0 })
     this.#probe()
     return reply
   }
@@ -235,11 +240,11 @@ export class Router {
   #ask(target: Member, request: Relayed): void {
     const { name, payload, reply, dueMs, rejections } = request
     const timeoutMs = Math.max(1, dueMs - this.#ctx.clock.now())
-    this.#chooser.ask(target, name, payload, askingFor(request.caller, waitingFor(reply, timeoutMs)), {
+    this.#chooser.ask(target, name, payload, passageFor(this.#ctx, reply, timeoutMs, request.caller), {
       rejections,
       answered: (value) => reply.resolve(value),
       failed: (error) => reply.reject(relayedByRouter(error)),
-      rejected: () => this.#askAnother({ ...request, rejections: rejections + 1 }),
+      rejected: () => request.context(() => this.#askAnother({ ...request, rejections: rejections + 1 })),
     })
   }
 
@@ -258,6 +263,7 @@ interface Relayed {
   readonly name: string
   readonly payload: unknown
   readonly caller: Caller | null
+  readonly context: RequestContext
   readonly reply: Deferred<unknown>
   readonly dueMs: number
   readonly rejections: number

@@ -1,5 +1,5 @@
-import { type Actor, actor, alwaysResume, type Deferred, type Protocol, protocol } from '@troupe/core'
-import { builtIn, checkOptions, explainTimeout, is, withReads } from '@troupe/core/internal/kernel'
+import { type Actor, actor, alwaysResume, type Protocol, protocol } from '@troupe/core'
+import { builtIn, checkOptions, is, withReads } from '@troupe/core/internal/kernel'
 import { Client, type ClientMessages } from './client.ts'
 import type { AnyGroup, MemberRef, RaftGroup } from './group.ts'
 import type { RaftGroupStatus } from './status.ts'
@@ -62,18 +62,11 @@ export function raftClient(
     (ctx) => {
       const client = new Client(ctx, group.id)
       ctx.subscribe(group, '$members', { reachable: true })
-      const whyLate = (): string | null => client.whyLate()
-      const explained = (handler: (payload: unknown) => Deferred<unknown>) => (payload: unknown) => {
-        explainTimeout(ctx, whyLate)
-        return handler(payload)
-      }
       return {
-        write: explained((operation) =>
-          inParts?.(operation) ? client.upload(operation) : client.add(operation, 'write'),
-        ),
-        read: explained((question) => client.add(question, reads, reads !== 'read')),
-        followerRead: explained((question) => client.add(question, 'followerRead')),
-        staleRead: explained((question) => client.add(question, 'staleRead')),
+        write: (operation) => (inParts?.(operation) ? client.upload(operation) : client.add(operation, 'write')),
+        read: (question) => client.add(question, reads, reads !== 'read'),
+        followerRead: (question) => client.add(question, 'followerRead'),
+        staleRead: (question) => client.add(question, 'staleRead'),
         status: () => client.status(),
         $members: (refs) => client.update(refs),
         $leads: (notice) => client.follow(notice),

@@ -1,10 +1,20 @@
-import { AskError, type AskOptions, type Context, type Deferred, ReplyError } from '@troupe/core'
+import { AskError, type Context, type Deferred, ReplyError } from '@troupe/core'
+import { type AskListener, askWith, currentAsk, passageFor, RenewedMap } from '@troupe/core/internal/kernel'
 import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal/network'
 import { SessionExpiredError } from './errors.ts'
-import type { LeaderListener, LeaderNotice, MemberRef, RecentAnswer, SessionWrite } from './group.ts'
+import type {
+  LeaderListener,
+  LeaderNotice,
+  MemberRef,
+  ReadFloor,
+  RecentAnswer,
+  RecentRead,
+  SessionRead,
+  SessionWrite,
+} from './group.ts'
 import { Floor, type RecentReads } from './recent-reads.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
-import { SuspectQuery } from './suspect-query.ts'
+import { type Silence, SuspectQuery } from './suspect-query.ts'
 import { type Part, type PartResult, Uploader } from './uploads.ts'
 
 /** The messages that the actor of a {@link Client} must pass to it. */
@@ -18,7 +28,7 @@ type ClientContext = Pick<
   'self' | 'clock' | 'log' | 'signal' | 'remainingMs' | 'reply' | 'after'
 >
 
-/** One ask to a member. It stays open until the deadline of its request, so that an answer counts however long it takes. */
+/** A wait for a member. */
 interface Attempt {
   readonly member: MemberRef
   /** Since when the client waits for this member, in ms of the system's clock. */
@@ -49,13 +59,17 @@ interface Request {
   /** Overdue attempts that may still be answered. Their members have the request, and do not get it again. */
   overdue: readonly Attempt[]
   /** Set for a query of the user, once it was sent. */
-  suspicion?: SuspectQuery
+  suspicion: SuspectQuery | null
+  /** The caller's ask, until it is told the cause for which it may time out. */
+  unexplained: ReturnType<typeof currentAsk>
 }
 
 /** After this time without a sign of life, another member is asked. A slow link adds to it. */
 const ATTEMPT_MS = 1_000
 /** How often the attempts are checked. */
 const CHECK_MS = 250
+/** A request with less time may not live to see a check. */
+const EXPLAIN_MS = 4 * CHECK_MS
 const NONE: readonly Attempt[] = []
 const PAUSE_MS = 50
 /** Longer than it usually takes to forward a request to the leader, and to answer it. */
@@ -74,6 +88,7 @@ const DEFAULT_MS = 5_000
 export class Client {
   readonly #ctx: ClientContext
   readonly #group: string
+  readonly #whyLate: () => string | null
   #uploader: Uploader | null = null
   /** The members that can be reached; all, if none can. */
   #members: readonly MemberRef[] = []
@@ -93,7 +108,7 @@ export class Client {
   readonly #avoided = new Map<string, number>()
   /** When a member answered last, in ms. */
   #answeredMs = Number.NEGATIVE_INFINITY
-  readonly #requests = new Map<number, Request>()
+  readonly #requests = new RenewedMap<number, Request>()
   #lastNumber = 0
   #session: number | null = null
   /** Names the request for a session, so that its repetitions wait for the same one; null while there is none. */
@@ -112,8 +127,12 @@ export class Client {
   readonly #unsent: Set<number> | null
   #floor = new Floor()
 
-  /** @param isOrdered whether writes and reads take effect in the order in which they were added */
-  constructor(ctx: ClientContext, group: string, isOrdered = false) {
+  /**
+   * @param isOrdered whether writes and reads take effect in the order in which they were added
+   * @param whyLate gives the cause of a timeout in place of the method of that name
+   */
+  constructor(ctx: ClientContext, group: string, isOrdered = false, whyLate?: () => string | null) {
+    this.#whyLate = whyLate ?? (() => this.whyLate())
     this.#unsent = isOrdered ? new Set() : null
     this.#ctx = ctx
     this.#group = group
@@ -166,7 +185,7 @@ export class Client {
     const isLost = (attempt: Attempt): boolean =>
       isOther || (attempt.member.id !== member.id && nowMs >= overdueMs(attempt.member, attempt.sinceMs, FORWARDED_MS))
     if (this.#opening !== null && isLost(this.#opening)) this.#opening = null
-    for (const [number, request] of this.#requests) {
+    for (const [number, request] of this.#requests.entries()) {
       if (request.attempt !== null && !isLost(request.attempt)) continue
       if (isOther) request.overdue = NONE
       else if (request.attempt !== null) request.overdue = [...request.overdue, request.attempt]
@@ -184,8 +203,9 @@ export class Client {
     const nowMs = this.#ctx.clock.now()
     const leader = this.#leader?.member
     let isLeaderLate = false
-    for (const [number, request] of this.#requests) {
+    for (const [number, request] of this.#requests.entries()) {
       const { attempt, kind } = request
+      this.#explain(request)
       if (attempt === null) continue
       this.#checkSoon()
       const { member, sinceMs } = attempt
@@ -210,10 +230,22 @@ export class Client {
   }
 
   add(payload: unknown, kind: Request['kind'], isForNearest = false): Deferred<unknown> {
-    const untilMs = this.#deadline
+    const nowMs = this.#ctx.clock.now()
+    const leftMs = this.#ctx.remainingMs ?? DEFAULT_MS
+    const ask = currentAsk(this.#ctx)
     const reply = this.#ctx.reply<unknown>()
-    this.#start({ reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, overdue: NONE })
+    const request = requestOf(reply, nowMs + leftMs, kind, payload)
+    request.isForNearest = isForNearest
+    request.unexplained = ask
+    this.#start(request, nowMs)
+    // Otherwise the next check does so, which few requests last until. The explanation for a caller on another node costs a timer.
+    if (request.attempt === null || leftMs < EXPLAIN_MS) this.#explain(request)
     return reply
+  }
+
+  #explain(request: Request): void {
+    request.unexplained?.heldUp?.(this.#whyLate)
+    request.unexplained = null
   }
 
   /** Whether a member on this node can answer a recent read now. If so, its state counts as seen. */
@@ -226,8 +258,7 @@ export class Client {
 
   /** Adds the write of a `tell`, for which no ask waits. */
   addTold(payload: unknown, reply: Reply): void {
-    const request = { reply, untilMs: this.#deadline, kind: 'write', payload } as const
-    this.#start({ ...request, place: null, isForNearest: false, attempt: null, overdue: NONE })
+    this.#start(requestOf(reply, this.#deadline, 'write', payload))
   }
 
   /** Read it before `ctx.reply`, which ends the current message. */
@@ -235,16 +266,17 @@ export class Client {
     return this.#ctx.clock.now() + (this.#ctx.remainingMs ?? DEFAULT_MS)
   }
 
-  #start(request: Request): void {
+  #start(request: Request, nowMs: number = this.#ctx.clock.now()): void {
     const number = ++this.#lastNumber
     this.#requests.set(number, request)
     // Otherwise it is sent after the earlier ones.
-    if (this.#unsent === null || this.#unsent.size === 0) this.#send(number)
+    if (this.#unsent === null || this.#unsent.size === 0) this.#send(number, nowMs)
     if (request.place === null && this.#requests.has(number)) this.#unsent?.add(number)
   }
 
   upload(operation: unknown): Deferred<unknown> {
     const untilMs = this.#deadline
+    currentAsk(this.#ctx)?.heldUp?.(this.#whyLate)
     const reply = this.#ctx.reply<unknown>()
     this.#uploader ??= new Uploader(this, this.#group)
     this.#uploader.add(operation, untilMs, reply)
@@ -253,17 +285,7 @@ export class Client {
 
   sendPart(payload: Part, untilMs: number): Promise<PartResult> {
     return new Promise<unknown>((resolve, reject) => {
-      const reply = { resolve, reject }
-      this.#start({
-        reply,
-        untilMs,
-        kind: 'part',
-        payload,
-        place: null,
-        isForNearest: false,
-        attempt: null,
-        overdue: NONE,
-      })
+      this.#start(requestOf({ resolve, reject }, untilMs, 'part', payload))
     }) as Promise<PartResult>
   }
 
@@ -293,10 +315,10 @@ export class Client {
     }
   }
 
-  #send(number: number): void {
+  #send(number: number, nowMs: number = this.#ctx.clock.now()): void {
     const request = this.#requests.get(number)
     if (request === undefined || request.attempt !== null) return
-    const leftMs = request.untilMs - this.#ctx.clock.now()
+    const leftMs = request.untilMs - nowMs
     const { kind, payload } = request
     // The ask of the caller has timed out.
     if (leftMs <= 0) {
@@ -305,16 +327,16 @@ export class Client {
       return void this.#end(number, request, true)
     }
     if (request.suspicion?.isSuspect === true && !this.#mayRepeat(request.suspicion)) return void this.#later(number)
-    const member = this.#memberFor(request)
+    const member = this.#memberFor(request, nowMs)
     if (member === undefined) {
       this.#noAnswer(NO_MEMBER)
       return void this.#later(number)
     }
     if (request.overdue.length > 0 && this.#resume(request, member)) return
-    const options = { timeoutMs: leftMs }
-    if (kind === 'read' && this.#unsent !== null) return void this.#readInOrder(number, request, member, options)
-    if (kind === 'recentRead') return void this.#readRecent(number, request, member, options)
-    if (!isWrite(kind)) return void this.#attempt(number, request, member, member.ask(kind, payload, options))
+    const attempt = new MemberAsk(this, number, request, member, nowMs)
+    if (kind === 'read' && this.#unsent !== null) return void this.#readInOrder(attempt)
+    if (kind === 'recentRead') return void this.#readRecent(attempt)
+    if (!isWrite(kind)) return void this.#ask(attempt, kind, payload)
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
       request.place = { session: this.#session, sequence: ++this.#lastSequence }
@@ -327,31 +349,27 @@ export class Client {
       this.#unsent === null
         ? { session, sequence, answered: first - 1, operation: payload }
         : { session, sequence, answered: first - 1, operation: payload, after: this.#predecessorOf(request) }
-    const answer =
-      kind === 'part' ? member.ask('$part', write as SessionWrite<Part>, options) : member.ask('$write', write, options)
-    this.#attempt(number, request, member, answer)
+    this.#ask(attempt, kind === 'part' ? '$part' : '$write', write)
   }
 
-  #readInOrder(number: number, request: Request, member: MemberRef, options: AskOptions): void {
+  #readInOrder(attempt: MemberAsk): void {
+    const { number, request } = attempt
     const session = this.#placeRead(number, request)
-    const read = { session, after: this.#predecessorOf(request), question: request.payload }
-    if (this.#leader !== null) this.#attempt(number, request, member, member.ask('$read', read, options))
+    const read: SessionRead<unknown> = { session, after: this.#predecessorOf(request), question: request.payload }
+    if (this.#leader !== null) this.#ask(attempt, '$read', read)
     // Otherwise the end of its predecessor sends it.
-    else if (read.after === 0) this.#attempt(number, request, member, member.ask('read', read.question, options))
+    else if (read.after === 0) this.#ask(attempt, 'read', read.question)
   }
 
-  #readRecent(number: number, request: Request, member: MemberRef, options: AskOptions): void {
+  #readRecent(attempt: MemberAsk): void {
+    const { number, request } = attempt
     const session = this.#placeRead(number, request)
     const sequence = this.#predecessorOf(request)
-    const floor = this.#floor
-    const sent = floor.current
+    const sent = this.#floor.current
     const after = sequence === 0 ? null : ([session, sequence] as const)
-    const read = { index: sent.index, written: sent.written, after, question: request.payload }
-    this.#attempt(number, request, member, member.ask('$recent', read, options), (reply) => {
-      const [index, answer] = reply as RecentAnswer<unknown>
-      floor.saw(index, sent)
-      return answer
-    })
+    const read: RecentRead<unknown> = { index: sent.index, written: sent.written, after, question: request.payload }
+    attempt.floor = sent
+    this.#ask(attempt, '$recent', read)
   }
 
   /** @returns the session of the operations that the read follows */
@@ -409,21 +427,34 @@ export class Client {
     return true
   }
 
-  #memberFor(request: Request): MemberRef | undefined {
-    const { kind } = request
-    if (needsLeader(kind)) return this.#leader?.member ?? this.#members[this.#substitute]
-    if (request.isForNearest) {
-      const nearest = this.#members.find(({ address }) => address === this.#ctx.self.address)
-      // If it does not answer, the others are asked in turn.
-      request.isForNearest = nearest === undefined
-      if (nearest !== undefined) return nearest
+  #memberFor(request: Request, nowMs: number): MemberRef | undefined {
+    if (needsLeader(request.kind)) return this.#leader?.member ?? this.#members[this.#substitute]
+    const nearest = request.isForNearest ? this.#nearest() : undefined
+    if (nearest === undefined) return this.#nextReader(nowMs)
+    // If it does not answer, the others are asked in turn.
+    request.isForNearest = false
+    return nearest
+  }
+
+  #nearest(): MemberRef | undefined {
+    return this.#members.find(({ address }) => address === this.#ctx.self.address)
+  }
+
+  /** The next member in turn that is not avoided, or else the next one. */
+  #nextReader(nowMs: number): MemberRef | undefined {
+    const members = this.#members
+    if (members.length === 0) return undefined
+    let steps = 1
+    const avoided = this.#avoided
+    if (avoided.size > 0) {
+      while (
+        steps <= members.length &&
+        nowMs < (avoided.get(members[(this.#reader + steps) % members.length]!.id) ?? 0)
+      )
+        steps++
     }
-    const nowMs = this.#ctx.clock.now()
-    const { length } = this.#members
-    const places = this.#members.map((_, i) => (this.#reader + 1 + i) % length)
-    const isAvoided = (place: number): boolean => nowMs < (this.#avoided.get(this.#members[place]!.id) ?? 0)
-    this.#reader = places.find((place) => !isAvoided(place)) ?? places[0] ?? 0
-    return this.#members[this.#reader]
+    this.#reader = (this.#reader + steps) % members.length
+    return members[this.#reader]
   }
 
   /** Opens a session, then sends the operations that wait for it. */
@@ -459,57 +490,58 @@ export class Client {
 
   /** Calls `next` for each operation that waits for a session. */
   #eachWaiting(next: (number: number) => void): void {
-    for (const [number, { kind, place }] of this.#requests) if (isWrite(kind) && place === null) next(number)
+    for (const [number, { kind, place }] of this.#requests.entries()) if (isWrite(kind) && place === null) next(number)
   }
 
-  /** @param unwrap makes the result of the reply that ends the request */
-  #attempt(
-    number: number,
-    request: Request,
-    member: MemberRef,
-    answer: Promise<unknown>,
-    unwrap?: (reply: unknown) => unknown,
-  ): void {
-    const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
+  #ask(attempt: MemberAsk, name: string, payload: unknown): void {
+    const { request, member, sinceMs } = attempt
+    askWith(member, name, payload, passageFor(this.#ctx, null, request.untilMs - sinceMs, null), attempt)
     request.attempt = attempt
     this.#checkSoon()
     // Replica groups use ordered clients, and only they run queries of users.
-    if (this.#unsent !== null && request.kind === 'read') request.suspicion ??= new SuspectQuery(attempt.sinceMs)
-    const failed = request.suspicion?.sent(this.#term ?? 0)
-    answer.then(
-      (result) => {
-        this.#silentSinceMs = null
-        this.#answeredMs = this.#ctx.clock.now()
-        this.#avoided.delete(member.id)
-        if (!this.#requests.has(number)) return
-        this.#wrote(request)
-        this.#end(number, request, false)
-        request.reply.resolve(unwrap === undefined ? result : unwrap(result))
-      },
-      (error) => {
-        if (!this.#requests.has(number) || this.#ctx.signal.aborted) return
-        failed?.(error, this.#ctx.clock.now())
-        if (isFinal(error)) {
-          this.#wrote(request)
-          this.#end(number, request, true)
-          if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
-          request.reply.reject(error.cause ?? error)
-          return
-        }
-        request.overdue = request.overdue.filter((one) => one !== attempt)
-        // The request was sent to another member meanwhile.
-        if (request.attempt !== attempt) return
-        request.attempt = null
-        this.#noAnswer(error instanceof Error ? error.message : String(error))
-        // The request had little time left. This says nothing about a member that has just answered others.
-        const nowMs = this.#ctx.clock.now()
-        const isHasty = nowMs >= request.untilMs && nowMs - this.#answeredMs < ATTEMPT_MS
-        // A full send queue says nothing about the member either, and another one would add a hop.
-        const isQueueFull = error instanceof AskError && error.reason === 'outbound-full'
-        if (!isHasty && !isQueueFull) this.#avoid(member, request.kind)
-        this.#later(number)
-      },
-    )
+    if (this.#unsent === null || request.kind !== 'read') return
+    request.suspicion ??= new SuspectQuery(sinceMs)
+    attempt.silence = request.suspicion.sent(this.#term ?? 0)
+  }
+
+  /** For {@link MemberAsk}. */
+  answered({ number, request, member, floor }: MemberAsk, result: unknown): void {
+    this.#silentSinceMs = null
+    this.#answeredMs = this.#ctx.clock.now()
+    if (this.#avoided.size > 0) this.#avoided.delete(member.id)
+    if (!this.#requests.has(number)) return
+    this.#wrote(request)
+    this.#end(number, request, false)
+    if (floor === null) return void request.reply.resolve(result)
+    const recent = result as RecentAnswer<unknown>
+    this.#floor.saw(recent[0], floor)
+    request.reply.resolve(recent[1])
+  }
+
+  /** For {@link MemberAsk}. */
+  failed(attempt: MemberAsk, error: unknown): void {
+    const { number, request, member, silence } = attempt
+    if (!this.#requests.has(number) || this.#ctx.signal.aborted) return
+    const nowMs = this.#ctx.clock.now()
+    if (silence !== null) request.suspicion!.failed(silence, error, nowMs)
+    if (isFinal(error)) {
+      this.#wrote(request)
+      this.#end(number, request, true)
+      if (isOver(error) && request.place?.session === this.#session) this.#forgetSession()
+      request.reply.reject(error.cause ?? error)
+      return
+    }
+    request.overdue = request.overdue.filter((one) => one !== attempt)
+    // The request was sent to another member meanwhile.
+    if (request.attempt !== attempt) return
+    request.attempt = null
+    this.#noAnswer(error instanceof Error ? error.message : String(error))
+    // The request had little time left. This says nothing about a member that has just answered others.
+    const isHasty = nowMs >= request.untilMs && nowMs - this.#answeredMs < ATTEMPT_MS
+    // A full send queue says nothing about the member either, and another one would add a hop.
+    const isQueueFull = error instanceof AskError && error.reason === 'outbound-full'
+    if (!isHasty && !isQueueFull) this.#avoid(member, request.kind)
+    this.#later(number)
   }
 
   /** An error counts too, because it may show a state. */
@@ -564,6 +596,49 @@ export class Client {
     if (place === null || !isWrite(kind)) return
     if (place.session === this.#session) this.#unanswered.delete(place.sequence)
     if (this.#unsent !== null) this.#sendSuccessors(number, hasFailed)
+  }
+}
+
+/** One ask to a member. It stays open until the deadline of its request, so that an answer counts however long it takes. */
+class MemberAsk implements Attempt, AskListener {
+  readonly number: number
+  readonly request: Request
+  readonly member: MemberRef
+  sinceMs: number
+  /** The floor that a recent read was sent with. */
+  floor: ReadFloor | null = null
+  silence: Silence | null = null
+  readonly #client: Client
+
+  constructor(client: Client, number: number, request: Request, member: MemberRef, sinceMs: number) {
+    this.#client = client
+    this.number = number
+    this.request = request
+    this.member = member
+    this.sinceMs = sinceMs
+  }
+
+  answered(result: unknown): void {
+    this.#client.answered(this, result)
+  }
+
+  failed(error: unknown): void {
+    this.#client.failed(this, error)
+  }
+}
+
+function requestOf(reply: Reply, untilMs: number, kind: Request['kind'], payload: unknown): Request {
+  return {
+    reply,
+    untilMs,
+    kind,
+    payload,
+    place: null,
+    isForNearest: false,
+    attempt: null,
+    overdue: NONE,
+    suspicion: null,
+    unexplained: null,
   }
 }
 

@@ -2,6 +2,13 @@ import { AskError } from '@troupe/core'
 
 /** The first leader may have crashed, so the second one gets the query immediately. */
 const MAX_SILENT_LEADERS = 2
+const NONE: readonly Silence[] = []
+
+/** An attempt without a reply of its member. */
+export interface Silence {
+  readonly term: number
+  endedMs: number | null
+}
 
 /**
  * Slows the repetitions of a query that may block each leader that runs it. A client cannot tell such a query from a crash, so
@@ -10,33 +17,35 @@ const MAX_SILENT_LEADERS = 2
 export class SuspectQuery {
   readonly #startedMs: number
   /** The attempts that are open, or have ended without a reply of their member. */
-  readonly #silent = new Set<{ readonly term: number; endedMs: number | null }>()
+  #silent: readonly Silence[] = NONE
 
   constructor(startedMs: number) {
     this.#startedMs = startedMs
   }
 
   get isSuspect(): boolean {
-    return this.#silent.size >= MAX_SILENT_LEADERS && this.#terms.size >= MAX_SILENT_LEADERS
+    return this.#silent.length >= MAX_SILENT_LEADERS && this.#terms.size >= MAX_SILENT_LEADERS
   }
 
   get #terms(): ReadonlySet<number> {
-    return new Set([...this.#silent].map(({ term }) => term))
+    return new Set(this.#silent.map(({ term }) => term))
   }
 
   /** Whether each attempt has ended, and the group has since had as much time again as the query had taken until then. */
   hasPaused(nowMs: number): boolean {
-    return [...this.#silent].every(({ endedMs }) => endedMs !== null && nowMs - endedMs >= endedMs - this.#startedMs)
+    return this.#silent.every(({ endedMs }) => endedMs !== null && nowMs - endedMs >= endedMs - this.#startedMs)
   }
 
-  /** Records an attempt in the term of the last known leader. @returns call it if the attempt fails */
-  sent(term: number): (error: unknown, nowMs: number) => void {
-    const attempt: { readonly term: number; endedMs: number | null } = { term, endedMs: null }
-    this.#silent.add(attempt)
-    return (error, nowMs) => {
-      const hasNotRun = error instanceof AskError && (error.outcome !== 'unknown' || error.reason === 'refused')
-      if (hasNotRun) this.#silent.delete(attempt)
-      else attempt.endedMs = nowMs
-    }
+  /** Records an attempt in the term of the last known leader. */
+  sent(term: number): Silence {
+    const attempt: Silence = { term, endedMs: null }
+    this.#silent = this.#silent === NONE ? [attempt] : [...this.#silent, attempt]
+    return attempt
+  }
+
+  failed(attempt: Silence, error: unknown, nowMs: number): void {
+    const hasNotRun = error instanceof AskError && (error.outcome !== 'unknown' || error.reason === 'refused')
+    if (hasNotRun) this.#silent = this.#silent.filter((other) => other !== attempt)
+    else attempt.endedMs = nowMs
   }
 }
