@@ -184,7 +184,11 @@ export class CacheEntries {
    *
    * @returns rejects without a save if the store may keep the previous value forever
    */
-  async whileSaving(key: string, cached: Cached, save: () => unknown): Promise<unknown> {
+  whileSaving(key: string, cached: Cached, save: () => unknown): unknown {
+    return this.shared === null && this.#persistent === null ? save() : this.#whileCleared(key, cached, save)
+  }
+
+  async #whileCleared(key: string, cached: Cached, save: () => unknown): Promise<unknown> {
     const { shared } = this
     const persistent = this.#persistent
     try {

@@ -18,8 +18,8 @@ import { Lending } from './distributed/owner/lending.ts'
 import { type Poll, Polls } from './distributed/owner/polls.ts'
 import { CacheStoreError } from './errors.ts'
 import { Finder, strategiesOf } from './loading/finder.ts'
-import { Flight } from './loading/flight.ts'
-import { Gathering } from './loading/gathering.ts'
+import { Flight, type Get } from './loading/flight.ts'
+import { Gathering, LoneGet } from './loading/gathering.ts'
 import { LOAD_TIMEOUT_MS } from './loading/load-queue.ts'
 import type { LoadTimer } from './loading/loads.ts'
 import { type WriteStrategy, WriteThrough } from './patterns/write-strategy.ts'
@@ -70,7 +70,7 @@ export class LocalCache {
     this.version = versionOf(options)
     const ownStore = this.version === undefined ? store : versioned(store, this.version)
     this.entries = new CacheEntries(ctx, ownStore, options, strategiesOf(options), count)
-    this.finder = new Finder(ctx, this.entries, options, count, (keys) => this.#whenForeignSaved(keys))
+    this.finder = new Finder(ctx, this.entries, options, count, (flights) => this.#whenForeignSaved(flights))
     this.writes = save === undefined ? null : writes.acknowledges
     const source = new Source(
       ctx,
@@ -83,9 +83,18 @@ export class LocalCache {
   get(key: string): unknown {
     const copy = this.#copyForAsker()
     const found = this.#hitUnsaved(key) ?? this.finder.find(key)
-    if (found instanceof Flight) return this.#answer([found], (all) => copy(all[0]!.value), this.loader)
+    if (found instanceof Flight) return this.#await(found, copy)
     this.finder.launch()
     return copy(found.value)
+  }
+
+  #await(flight: Flight, copy: (value: unknown) => unknown): unknown {
+    if (flight.isOver) return this.#answer([flight], (all) => copy(all[0]!.value), this.loader)
+    const get = this.#currentGet(false)
+    const reply = this.#ctx.reply()
+    flight.join(new LoneGet(get, reply, copy), get.untilMs)
+    this.finder.launch()
+    return reply
   }
 
   getValues(keys: readonly string[]): readonly unknown[] | Deferred<readonly unknown[]> | Forwarded {
@@ -136,6 +145,7 @@ export class LocalCache {
     try {
       const cached = this.entries.entry(value, isForeign ? NOT_KEPT : write, this.entries.stamp())
       if (isForeign) this.#foreign.add(cached)
+      if (this.writes === 'saved' && this.#ctx.remainingMs !== null) return this.#writeThrough(key, cached, answer)
       if (this.writes === 'taken') this.saves!.write(key, cached, null)
       done =
         this.writes === 'saved'
@@ -202,10 +212,12 @@ export class LocalCache {
   }
 
   /** A load must not read the source before it has the unsaved write of another version. @returns null if there is none */
-  #whenForeignSaved(keys: readonly string[]): Promise<void> | null {
+  #whenForeignSaved(flights: readonly Flight[]): Promise<void> | null {
     if (this.writes !== 'taken') return null
     const saves = this.saves!
-    const behind = keys.filter((key) => saves.latest(key) !== null && this.unsaved(key) === null)
+    const behind = flights
+      .map(({ key }) => key)
+      .filter((key) => saves.latest(key) !== null && this.unsaved(key) === null)
     return behind.length === 0 ? null : saves.flush(behind)
   }
 
@@ -221,18 +233,33 @@ export class LocalCache {
     loader: Loader,
     poll?: Poll,
   ): R | Deferred<R> | Forwarded {
+    const get = this.#currentGet(poll !== undefined)
+    const gathering = new Gathering(found, get.untilMs, get, poll && ((key) => this.polls.reserve(key, poll)))
+    if (poll !== undefined && gathering.pending.length > 0) this.polls.waits(poll, gathering)
+    this.finder.launch(loader)
+    return gathering.answer(this.#ctx, shape)
+  }
+
+  #currentGet(isPoll: boolean): Get & { readonly untilMs: number } {
     const { remainingMs, clock } = this.#ctx
     const askedAtMs = clock.now()
     // A get without a caller, a tell, loads the key for later.
     const untilMs = askedAtMs + (remainingMs ?? Number.POSITIVE_INFINITY)
     // A poll is repeated, so its deadline is not that of the get.
-    const dueAtMs = poll === undefined && Number.isFinite(untilMs) ? untilMs : undefined
+    const dueAtMs = !isPoll && Number.isFinite(untilMs) ? untilMs : undefined
     const ask = dueAtMs === undefined ? null : currentAsk(this.#ctx)
-    const get = { context: captureContext(this.#ctx), ask, askedAtMs, dueAtMs }
-    const gathering = new Gathering(found, untilMs, get, poll && ((key) => this.polls.reserve(key, poll)))
-    if (poll !== undefined && gathering.pending.length > 0) this.polls.waits(poll, gathering)
-    this.finder.launch(loader)
-    return gathering.answer(this.#ctx, shape)
+    return { context: captureContext(this.#ctx), ask, askedAtMs, dueAtMs, untilMs }
+  }
+
+  /** Answers the current ask when its write is saved. */
+  #writeThrough<R>(key: string, cached: Cached, answer: R): Deferred<R> {
+    const reply = this.#ctx.reply<R>()
+    try {
+      this.saves!.write(key, cached, { resolve: () => reply.resolve(answer), reject: (error) => reply.reject(error) })
+    } catch (error) {
+      reply.reject(error)
+    }
+    return reply
   }
 
   /** Stores a write that waits for no save. */

@@ -183,3 +183,27 @@ async function readUnderFaults(seed) {
   }
   return outcome
 }
+
+for (const reads of ['primary', 'any'])
+  test(`a query of another node gets the state between its neighbouring writes, with reads: '${reads}'`, async (t) => {
+    const queue = replicated(protocol('queue'), (ctx) => {
+      const state = ctx.state({ queue: { items: [0] } })
+      return {
+        fill: (length) => void state.queue.items.push(...Array.from({ length }, (_, i) => i + 1)),
+        take: () => state.queue.items.shift(),
+        read: query(() => state.queue),
+      }
+    })
+    const join = ({ system, disk, name }) => replicaGroup(system, queue, { reads, disk, holdsCopies: name !== 'd' })
+    const site = await new GroupSite('abcd', join).start()
+    const { d } = site.refs
+    // A long array keeps unused slots at its front, which no answer may show.
+    for (const length of [2, 2_000]) {
+      const asks = [d.ask('fill', length), d.ask('read'), d.ask('take'), d.ask('read'), d.ask('take'), d.ask('read')]
+      const [, full, first, shorter, second, shortest] = await site.world.during(Promise.all(asks))
+
+      t.deepEqual(full.items, [first, ...shorter.items])
+      t.deepEqual(shorter.items, [second, ...shortest.items])
+      t.false(shortest.items.includes(undefined))
+    }
+  })

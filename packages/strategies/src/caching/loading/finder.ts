@@ -14,7 +14,7 @@ import { type LoadCall, Loads, type LoadTimer } from './loads.ts'
 const NOTHING = { value: undefined, freshUntilMs: 0, tags: null } as const
 
 /** Returns when the source has the acknowledged writes of some keys; null if it has them now. */
-type WhenSaved = (keys: readonly string[]) => Promise<void> | null
+type WhenSaved = (flights: readonly Flight[]) => Promise<void> | null
 
 interface LoadResult {
   readonly flight: Flight
@@ -258,8 +258,9 @@ export class Finder {
   /** The loader is called when the result has settled. */
   beforeLoad(flights: readonly Flight[]): Promise<void> | undefined {
     if (flights.length === 0) return undefined
-    const saving = this.#whenSaved(flights.map(({ key }) => key))
-    return saving === null ? this.#takeTickets(flights) : saving.then(() => this.#takeTickets(flights))
+    const saving = this.#whenSaved(flights)
+    if (saving !== null) return saving.then(() => this.#takeTickets(flights))
+    return this.#entries.shared === null ? undefined : this.#takeTickets(flights)
   }
 
   #takeTickets(flights: readonly Flight[]): Promise<void> | undefined {
@@ -277,7 +278,8 @@ export class Finder {
   /** A loader has returned the value of each flight. @param lateMs by how much it has exceeded `loadTimeoutMs` */
   loaded({ flights, loader }: LoadCall, values: readonly unknown[], lateMs: number): void {
     const results: LoadResult[] = []
-    for (const [i, flight] of flights.entries()) {
+    for (let i = 0; i < flights.length; i++) {
+      const flight = flights[i]!
       if (flight.isLoaded) continue
       const loaded = values[i]
       const { value, options } = loaded instanceof Loaded ? loaded : new Loaded(loaded)

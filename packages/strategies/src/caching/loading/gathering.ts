@@ -71,3 +71,25 @@ export class Gathering {
     this.#whenDone?.()
   }
 }
+
+/** A get of one key that waits for its value. Most misses are of this kind, and need none of the lists of a {@link Gathering}. */
+export class LoneGet implements Waiter {
+  readonly get: Get
+  flight: Flight | null = null
+  readonly #reply: Deferred<unknown>
+  readonly #copy: (value: unknown) => unknown
+
+  constructor(get: Get, reply: Deferred<unknown>, copy: (value: unknown) => unknown) {
+    this.get = get
+    this.#reply = reply
+    this.#copy = copy
+  }
+
+  found({ value }: Cached): void {
+    this.#reply.resolve(this.#copy(value))
+  }
+
+  failed(error: unknown): void {
+    this.#reply.reject(relayed(error))
+  }
+}

@@ -221,7 +221,8 @@ export class Loads {
       // The await also leaves the present message, whose deadline must not end the asks of the loader.
       await this.#finder.beforeLoad(call.flights)
       const isWanted = call.flights.length > 0 && !call.over && !call.abandoned && !this.#finder.signal.aborted
-      if (isWanted) values = await callLoader(call)
+      if (isWanted && isLone(call)) values = [await loadOne(call)]
+      else if (isWanted) values = await loadMany(call)
     } catch (thrown) {
       error = thrown
     }
@@ -367,15 +368,26 @@ function isPatient({ fallback, behind }: Flight): boolean {
   return fallback !== null && !behind
 }
 
+function isLone({ loader, flights }: LoadCall): boolean {
+  if (loader.request !== undefined) return false
+  return loader.loadMany === undefined || (flights.length === 1 && loader.load !== undefined)
+}
+
+function loadOne(call: LoadCall): unknown {
+  const load = call.loader.load!
+  return reportingHeldUp(heldUpOf(call), () => load(call.flights[0]!.key, signalFor(load, 1, call.abort)))
+}
+
 /** @returns the value of each flight */
-async function callLoader(call: LoadCall): Promise<readonly unknown[]> {
-  const { load, loadMany, request } = call.loader
+async function loadMany(call: LoadCall): Promise<readonly unknown[]> {
+  const { loadMany: load, request } = call.loader
   const keys = call.flights.map(({ key }) => key)
   if (request !== undefined) return valuesOf(keys, await request(keys, call))
-  const heldUp = (why: () => string | null): void => {
+  return valuesOf(keys, await reportingHeldUp(heldUpOf(call), () => load!(keys, signalFor(load!, 1, call.abort))))
+}
+
+function heldUpOf(call: LoadCall): (why: () => string | null) => void {
+  return (why) => {
     for (const flight of call.flights) flight.heldUp(why)
   }
-  if (loadMany !== undefined && (keys.length > 1 || load === undefined))
-    return valuesOf(keys, await reportingHeldUp(heldUp, () => loadMany(keys, signalFor(loadMany, 1, call.abort))))
-  return [await reportingHeldUp(heldUp, () => load!(keys[0]!, signalFor(load!, 1, call.abort)))]
 }

@@ -175,7 +175,7 @@ export class Saves {
       known.next = write
       return
     }
-    const line: Line = { saving: null, next: write, timer: null, failures: 0, giveUp: () => {} }
+    const line: Line = { saving: null, next: write, timer: null, failures: 0, giveUp: nothing }
     this.#lines.set(key, line)
     this.#schedule(key, line, delayMs)
   }
@@ -242,7 +242,7 @@ export class Saves {
     return new Promise((resolve, reject) => {
       const stopWaiting = (): void => {
         line.timer?.cancel()
-        line.giveUp = () => {}
+        line.giveUp = nothing
       }
       line.giveUp = (isSaved) => {
         stopWaiting()
@@ -379,3 +379,5 @@ function lastOf({ next, saving }: Line): Write {
 export function unknownOutcome({ path }: Ref<unknown>, error: Error): AskError {
   return relayed(new AskError(path, 'set', 'unknown', 'timeout', error.message, { cause: error }), error)
 }
+
+function nothing(): void {}

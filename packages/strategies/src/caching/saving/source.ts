@@ -42,7 +42,7 @@ export class Source {
     await null
     const { entries, storing } = this.#cache
     const call = (): unknown => save(key, entries.copy(cached.value), signalFor(save, 2, abort))
-    if (!this.#isBehind) return entries.whileSaving(key, cached, call)
+    if (!this.#isBehind) return await entries.whileSaving(key, cached, call)
     // Until then the store has the previous value, which would outlive a crash.
     if (storing.has(cached)) await storing.get(cached)
     return call()
