@@ -32,6 +32,13 @@ export class PlainBytes extends Undecoded implements Encoded {
     return fastDecode(this.bytes, this.start, this.end)
   }
 
+  split(): readonly [unknown, PlainBytes] | null {
+    const { bytes, start, end } = this
+    if (bytes[start] !== PAIR) return null
+    const second = skipItems(bytes, start + 1, end, 1, 0, false)
+    return [fastDecode(bytes, start + 1, second), new PlainBytes(bytes, second, end, this.depth - 1, this.objects - 1)]
+  }
+
   /** For a value that may wait for long, and must not keep a larger frame in memory. */
   compacted(): PlainBytes {
     const bytes = ownBytes(this.bytes.subarray(this.start, this.end))
@@ -104,6 +111,8 @@ function skipItems(
 }
 
 const FLOAT = 0xfb
+/** The head of an array with two items. */
+const PAIR = 0x82
 
 /** @param first the first byte of the tag @param depth of its content */
 function skipTagged(bytes: Uint8Array, at: number, end: number, first: number, tag: number, depth: number): number {

@@ -40,6 +40,7 @@ export {
   timeToStopMs,
 } from '../kernel/actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../kernel/actor/threading.ts'
+export { pairOf } from '../kernel/actor/undecoded.ts'
 export type { Watcher } from '../kernel/actor/watcher.ts'
 export { Fifo } from '../kernel/mailbox/fifo.ts'
 export { resumeAfterWork } from '../kernel/supervision/strategies.ts'
@@ -52,7 +53,7 @@ export { askTimeoutOf } from '../kernel/cell/incarnation.ts'
 export { LocalRef } from '../kernel/cell/local-ref.ts'
 export { isHandlers, promiseOf } from '../kernel/cell/promise-of.ts'
 export { onlyReads } from '../kernel/cell/reads.ts'
-export { abortSignalOf, passageFor } from '../kernel/cell/resources.ts'
+export { abortSignalOf, acceptsUndecoded, passageFor } from '../kernel/cell/resources.ts'
 export { attach, attached } from '../kernel/cell/work.ts'
 
 // Asks and their failures
@@ -71,7 +72,7 @@ export {
   relayedByRouter,
 } from '../kernel/ask/ask-failure.ts'
 export { Attempt } from '../kernel/ask/attempt.ts'
-export { askingFor, callerIn, tellBy } from '../kernel/ask/caller.ts'
+export { callerIn, tellBy } from '../kernel/ask/caller.ts'
 export { type AbandonReason, askIn, loadOf, type Origin } from '../kernel/ask/origin.ts'
 export { type AskListener, askWith } from '../kernel/ask/passage.ts'
 export { type PendingAsk, reportingHeldUp } from '../kernel/ask/pending-ask.ts'

@@ -1,6 +1,7 @@
-import { AskError, type AskOptions, type Clock, type Ref } from '@troupe/core'
+import { AskError, type AskOptions, type Clock, type Deferred, type Ref } from '@troupe/core'
 import {
   type AskListener,
+  acceptsUndecoded,
   askWith,
   isRestarting,
   queuedFor,
@@ -39,6 +40,8 @@ export interface OutcomeListener {
   readonly rejections: number
   /** Whether it sends the request to another target if this one has no handler. Otherwise that counts as a fast error. */
   readonly findsHandler?: boolean
+  /** The reply that gets the answer, if that is all that `answered` does with it. */
+  readonly reply?: Deferred<unknown> | null
   answered(value: unknown, nowMs: number): void
   failed(error: unknown, verdict: Verdict, nowMs: number): void
   /** The target has more load than the strategy assumed, and did not handle the request: send it to another one. */
@@ -324,6 +327,10 @@ class Sent<T extends Askable> implements AskListener {
     this.timeoutMs = timeoutMs
     this.isComparable = isComparable
     this.atMost = atMost
+  }
+
+  get acceptsUndecoded(): boolean {
+    return this.atMost === null && acceptsUndecoded(this.listener.reply ?? null)
   }
 
   answered(value: unknown): void {

@@ -13,6 +13,7 @@ import {
 } from '@troupe/core'
 import {
   type AskListener,
+  acceptsUndecoded,
   askWith,
   asRouter,
   captureContext,
@@ -480,6 +481,10 @@ class Served implements AskListener {
   constructor(outcomes: Outcomes, ask: Ask) {
     this.#outcomes = outcomes
     this.#ask = ask
+  }
+
+  get acceptsUndecoded(): boolean {
+    return acceptsUndecoded(this.#ask.reply)
   }
 
   answered(value: unknown): void {

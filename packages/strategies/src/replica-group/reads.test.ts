@@ -1,7 +1,8 @@
 // [slow]
-import { protocol, SeededRandom } from '@troupe/core'
+import { actor, protocol, SeededRandom } from '@troupe/core'
 import { times } from '@troupe/test-tools/slow-suite'
 import test from 'ava'
+import { balancer, LeastLoaded, node, RoundRobin } from '../balancing/index.ts'
 import { Asynchronous, Majority, query, replicaGroup, replicated, Synchronous } from '../replication/index.ts'
 import { GroupSite } from '../testing/group-site.ts'
 
@@ -207,3 +208,33 @@ for (const reads of ['primary', 'any'])
       t.false(shortest.items.includes(undefined))
     }
   })
+
+test('an answer that passes a group and a node in its bytes reaches its caller whole, and a local caller gets a copy', async (t) => {
+  const Notes = protocol('notes')
+  const notes = replicated(Notes, (ctx) => {
+    const state = ctx.state({ note: { text: 'x'.repeat(100), at: new Date(5), tags: ['a'] } })
+    return { tag: (tag) => void state.note.tags.push(tag), read: query(() => state.note) }
+  })
+  const systems = {}
+  const join = ({ system, disk, name }) => {
+    const group = replicaGroup(system, notes, { reads: 'any', disk, holdsCopies: name !== 'd' })
+    const service = actor(Notes, (ctx) => ({ read: () => ctx.forward(group) }))
+    system.register(protocol(name), system.spawn(node(service)))
+    systems[name] = system
+    return group
+  }
+  const { world, refs } = await new GroupSite('abcd', join).start()
+  await world.during(refs.d.ask('tag', 'b'))
+  await world.advance(1_000)
+
+  for (const [from, to] of ['ad', 'dd', 'da', 'aa'])
+    for (const strategy of [new RoundRobin(), new LeastLoaded()]) {
+      const targets = [await world.during(systems[from].find(protocol(to)))]
+      const front = systems[from].spawn(balancer({ strategy, targets }))
+      for (let i = 0; i < 3; i++) {
+        const note = await world.during(front.ask('read'))
+        t.deepEqual(note, { text: 'x'.repeat(100), at: new Date(5), tags: ['a', 'b'] })
+        note.tags.push('changed by the caller')
+      }
+    }
+})

@@ -5,8 +5,15 @@
 export abstract class Undecoded {
   /** Returns a new copy of the value. It does not throw. */
   abstract decode(): unknown
+  /** Decodes the first item of an array with two, and leaves the second in its bytes. @returns null for any other value */
+  abstract split(): readonly [unknown, Undecoded] | null
 }
 
 export function decoded(value: unknown): unknown {
   return value instanceof Undecoded ? value.decode() : value
+}
+
+/** Opens an answer that has a header beside the value to pass on. That value may still be `Undecoded`. */
+export function pairOf(answer: unknown): unknown {
+  return answer instanceof Undecoded ? (answer.split() ?? answer.decode()) : answer
 }

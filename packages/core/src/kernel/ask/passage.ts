@@ -7,6 +7,8 @@ import type { Origin } from './origin.ts'
 
 /** Gets the outcome of a request: one of these calls, once, in any asynchronous context. Neither may throw. */
 export interface AskListener {
+  /** Whether `answered` only gives its value to a reply for which that holds. See `Origin.acceptsUndecoded`. */
+  readonly acceptsUndecoded: boolean
   answered(value: unknown): void
   failed(error: unknown): void
 }
@@ -65,6 +67,10 @@ export class Passage implements AskOptions {
   begin(to: object, listener: AskListener): void {
     this.#to = to
     this.#listener = listener
+  }
+
+  get acceptsUndecoded(): boolean {
+    return this.#listener!.acceptsUndecoded
   }
 
   get isTaken(): boolean {

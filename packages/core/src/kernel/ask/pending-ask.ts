@@ -182,6 +182,10 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
     return more.earlierQueue ?? (more.original && loadOf(more.original)?.earlierQueue) ?? null
   }
 
+  get acceptsUndecoded(): boolean {
+    return this.#more?.passage?.acceptsUndecoded === true
+  }
+
   get requestId(): string | undefined {
     return this.#more?.requestId
   }

@@ -337,6 +337,11 @@ export function passageFor(
   return passage
 }
 
+/** See `Origin.acceptsUndecoded`. */
+export function acceptsUndecoded(reply: Deferred<unknown> | null): boolean {
+  return reply instanceof OwedReply && reply.origin?.acceptsUndecoded === true
+}
+
 /**
  * Returns a signal that is aborted with an ask.
  *

@@ -298,7 +298,7 @@ class RelayedAsk extends PendingAsk {
     return loadOf(this.#origin)?.heldLimits ?? null
   }
 
-  get acceptsUndecoded(): boolean {
+  override get acceptsUndecoded(): boolean {
     return this.#origin.acceptsUndecoded === true
   }
 

@@ -1,4 +1,4 @@
-import { AskError, type Context, ReplyError, relayed, TroupeError } from '@troupe/core'
+import { AskError, type Context, type Deferred, ReplyError, relayed, TroupeError } from '@troupe/core'
 import {
   type Backlog,
   finishBeforeStop,
@@ -456,6 +456,10 @@ class Copy implements OutcomeListener {
     this.abort = abort
     this.isTrial = isTrial
     this.sentMs = sentMs
+  }
+
+  get reply(): Deferred<unknown> | null {
+    return this.request.reply
   }
 
   get rejections(): number {

@@ -242,6 +242,7 @@ export class Router {
     const timeoutMs = Math.max(1, dueMs - this.#ctx.clock.now())
     this.#chooser.ask(target, name, payload, passageFor(this.#ctx, reply, timeoutMs, request.caller), {
       rejections,
+      reply,
       answered: (value) => reply.resolve(value),
       failed: (error) => reply.reject(relayedByRouter(error)),
       rejected: () => request.context(() => this.#askAnother({ ...request, rejections: rejections + 1 })),

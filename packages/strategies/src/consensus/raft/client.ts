@@ -1,5 +1,13 @@
 import { AskError, type Context, type Deferred, ReplyError } from '@troupe/core'
-import { type AskListener, askWith, currentAsk, passageFor, RenewedMap } from '@troupe/core/internal/kernel'
+import {
+  type AskListener,
+  acceptsUndecoded,
+  askWith,
+  currentAsk,
+  pairOf,
+  passageFor,
+  RenewedMap,
+} from '@troupe/core/internal/kernel'
 import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal/network'
 import { SessionExpiredError } from './errors.ts'
 import type {
@@ -513,7 +521,7 @@ export class Client {
     this.#wrote(request)
     this.#end(number, request, false)
     if (floor === null) return void request.reply.resolve(result)
-    const recent = result as RecentAnswer<unknown>
+    const recent = pairOf(result) as RecentAnswer<unknown>
     this.#floor.saw(recent[0], floor)
     request.reply.resolve(recent[1])
   }
@@ -616,6 +624,10 @@ class MemberAsk implements Attempt, AskListener {
     this.request = request
     this.member = member
     this.sinceMs = sinceMs
+  }
+
+  get acceptsUndecoded(): boolean {
+    return acceptsUndecoded(this.request.reply)
   }
 
   answered(result: unknown): void {
