@@ -280,6 +280,20 @@ slowTest('a full partition refuses a job immediately, and accepts it when there 
   await t.notThrowsAsync(add([large], [3], [4]))
 })
 
+slowTest('a scheduled job that finds its partition full is kept as a dead letter', async (t) => {
+  const { add, queues, systems, during, world } = await start({ maxPartitionJobs: 1 })
+  await add([1, { group: 'one' }])
+  await during(queues.a.schedule('tick', 2, { everyMs: 60_000, group: 'one' }))
+  await world.advance(61_000)
+  const part = [...systems.a.extension(statusParts)].find(
+    ({ kind, name }) => kind === 'entities' && name === 'queue-jobs',
+  )
+  t.like(await during(part.inspect({}, 9_000)), {
+    count: 1,
+    letters: [{ payload: { group: 'one' }, reason: 'refused' }],
+  })
+})
+
 slowTest('the error of a full partition has the limit that applies, even if the caller has another one', async (t) => {
   const byNode = { a: { runsEntities: false }, b: { maxPartitionJobs: 1 } }
   const { add } = await start({}, { nodes: ['a', 'b'], byNode })

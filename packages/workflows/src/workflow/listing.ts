@@ -41,6 +41,8 @@ const CHECKS = {
     typeof (run as Position)?.id === 'string' && TIME((run as Position).startedMs) === null ? null : 'a listed run',
 } as const
 
+export const MAX_ATTRIBUTE_LENGTH = 200
+
 /** The phases that a run with a status can be in. */
 const PHASES_OF: Partial<Record<RunPhase, readonly RunPhase[]>> = {
   running: ['running', 'waiting', 'failing'],
@@ -104,6 +106,9 @@ function checkAttributes({ settings }: RunHost, attributes: object): void {
     // An action on many runs must not select more than was meant.
     if (!['string', 'number', 'boolean'].includes(typeof value))
       throw new InvalidOptionError('list', name, 'a string, a number or a boolean', value)
+    // No run has saved such a value, so an empty list could be wrong.
+    if (String(value).length > MAX_ATTRIBUTE_LENGTH)
+      throw new InvalidOptionError('list', name, `at most ${MAX_ATTRIBUTE_LENGTH} characters; use a hash of it`, value)
   }
 }
 

@@ -129,7 +129,7 @@ test('list finds runs by attribute and by time, the newest first and in pages', 
   t.deepEqual(await stage.ids({ newestFirst: true, limit: 2 }), ['c', 'd'])
   t.deepEqual(await stage.ids({ before: await stage.status('d') }), ['a', 'b'])
   t.regex(stage.log.join(), /run "c" of flow lacks the attribute "size"/)
-  for (const attributes of [{ colour: 'red' }, { size: undefined }])
+  for (const attributes of [{ colour: 'red' }, { size: undefined }, { size: 'x'.repeat(201) }])
     await t.throwsAsync(stage.ids({ attributes }), { code: 'INVALID_OPTION' })
 })
 

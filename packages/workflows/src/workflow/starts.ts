@@ -4,6 +4,7 @@ import type { EntityContext } from '@troupe/data'
 import { KeyReusedError } from '@troupe/data/internal'
 import { areEqual, hashOf } from '../codec.ts'
 import { decode, type EntryRow, entryOf, type History } from './history.ts'
+import { MAX_ATTRIBUTE_LENGTH } from './listing.ts'
 import {
   newRunState,
   type PlannedStart,
@@ -16,8 +17,6 @@ import {
 } from './messages.ts'
 import { clearOutput } from './output.ts'
 import type { Run } from './run.ts'
-
-const MAX_ATTRIBUTE_LENGTH = 200
 
 /** Creates the run of one id, and replaces it for a start with `replace`. */
 export class Starts {
