@@ -22,8 +22,11 @@ const { DIRECT, FRESH, QUEUED } = MODES
 export function enqueueSlowly(cell: Cell, envelope: Envelope, payload: unknown): boolean {
   if (typeof envelope !== 'string') noteSetupTrouble(cell, envelope)
   const mailbox = mailboxOfBurst(cell, envelope)
-  if (mailbox !== null) return pushInto(cell, mailbox, cell.waiting!, envelope, payload)
+  if (mailbox === null) return enqueueInSteps(cell, envelope, payload)
+  return pushInto(cell, mailbox, cell.waiting!, envelope, payload)
+}
 
+function enqueueInSteps(cell: Cell, envelope: Envelope, payload: unknown): boolean {
   if (cell.dispatcher.hasLanes) onQueued(cell, envelope)
   const isTell = isTold(untraced(envelope))
   if (cell.host.hooks !== null || cell.host.tracing !== null) {
