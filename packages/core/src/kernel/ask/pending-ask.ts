@@ -100,15 +100,12 @@ class More {
   /** The same from the actor where it waits. */
   whyHeldUp: (() => string | null) | null = null
   onHeldUp: HeldUpListener | null = null
-  /** The ask in whose place a router has made this one. */
+  /** The ask in whose place a router has made this one. Like `earlierQueue`, it is only set without a passage, which has both. */
   original: Origin | null = null
   caller: Caller | null = null
   /** The handler that has made it, if `maxInFlight` follows that. */
   scope: Scope | null = null
-  roundTripMs = 0
   earlierQueue: EarlierQueue | null = null
-  /** Gets the outcome in place of a promise. */
-  passage: Passage | null = null
   requestId?: string
 }
 
@@ -144,6 +141,10 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   #resolve: (value: unknown) => void = nobody
   #state = 0
   #answer: Promise<unknown> | null = null
+  /** Gets the outcome in place of a promise. */
+  #passage: Passage | null = null
+  /** It is inherited from the ask for which this one is made. */
+  roundTripMs = 0
   #more: More | null = null
   /** Null until its time has begun. */
   #deadline: AskDeadline | null = null
@@ -166,24 +167,18 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
     return this
   }
 
-  /** It is inherited from the ask for which this one is made. */
-  get roundTripMs(): number {
-    return this.#more === null ? 0 : this.#more.roundTripMs
-  }
-
-  set roundTripMs(ms: number) {
-    this.rare.roundTripMs = ms
-  }
-
   /** It is inherited from the ask in whose place a router has made this one. */
   get earlierQueue(): EarlierQueue | null {
-    const more = this.#more
-    if (more === null) return null
-    return more.earlierQueue ?? (more.original && loadOf(more.original)?.earlierQueue) ?? null
+    const { original } = this
+    return (this.#passage ?? this.#more)?.earlierQueue ?? (original && loadOf(original)?.earlierQueue) ?? null
+  }
+
+  protected get original(): Origin | null {
+    return this.#passage?.[IN_PLACE_OF] ?? this.#more?.original ?? null
   }
 
   get acceptsUndecoded(): boolean {
-    return this.#more?.passage?.acceptsUndecoded === true
+    return this.#passage?.acceptsUndecoded === true
   }
 
   get requestId(): string | undefined {
@@ -195,7 +190,7 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   }
 
   cameThrough(queue: EarlierQueue): void {
-    this.rare.earlierQueue = queue
+    if (this.#passage === null) this.rare.earlierQueue = queue
     this.roundTripMs = Math.max(this.roundTripMs, queue.roundTripMs)
   }
 
@@ -219,7 +214,7 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   /** The promise of the answer, whose type only the caller knows. To be called once. */
   answer(options?: object): Promise<never> {
     if (options instanceof Passage && options.take(this.#target)) {
-      this.rare.passage = options
+      this.#passage = options
       return NO_ANSWER
     }
     const answer = new Answer(keepResolve)
@@ -347,15 +342,16 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
   }
 
   heldUp(why: () => string | null): void {
-    const { rare } = this
+    const { rare, original } = this
     rare.whyHeldUp = why
     rare.onHeldUp?.(why)
-    if (rare.original !== null) askIn(rare.original).heldUp?.(why)
+    if (original !== null) askIn(original).heldUp?.(why)
   }
 
   /** Applies the option `IN_PLACE_OF`. */
   inPlaceOf(options: object | undefined): this {
-    if (options !== undefined && IN_PLACE_OF in options) this.rare.original = options[IN_PLACE_OF] as Origin | null
+    if (this.#passage === null && options !== undefined && IN_PLACE_OF in options)
+      this.rare.original = options[IN_PLACE_OF] as Origin | null
     return this
   }
 
@@ -499,10 +495,8 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
 
   /** An ask that was given up is kept for its late answer, and must not keep the request. */
   protected takePassage(): Passage | null {
-    const more = this.#more
-    if (more === null) return null
-    const { passage } = more
-    more.passage = null
+    const passage = this.#passage
+    this.#passage = null
     return passage
   }
 
