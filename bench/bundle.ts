@@ -79,7 +79,6 @@ function packagesOf(commit: string, dir: string): Plugin {
     const installed = join(packages, name, 'node_modules')
     if (existsSync(installed)) symlinkSync(installed, join(scope, name, 'node_modules'))
   }
-  const hasOneInternalEntry = existsSync(join(scope, 'core/src/internal.ts'))
   return {
     name: 'packages of another commit',
     setup({ onResolve, resolve }) {
@@ -88,9 +87,8 @@ function packagesOf(commit: string, dir: string): Plugin {
         if (path.startsWith('@troupe/test-tools/')) return undefined
         // Packages that the commit lacks are left out. Only programs that load them fail.
         if (!existsSync(join(scope, path.split('/')[1]!))) return { path, external: true }
-        const entry = hasOneInternalEntry ? path.replace(/(?<=core\/internal)\/\w+$/, '') : path
         // `resolve` calls this plugin again, which must not handle the path then.
-        return pluginData === dir ? undefined : resolve(entry, { kind, resolveDir: dir, pluginData: dir })
+        return pluginData === dir ? undefined : resolve(path, { kind, resolveDir: dir, pluginData: dir })
       })
     },
   }
