@@ -238,3 +238,23 @@ test('an answer that passes a group and a node in its bytes reaches its caller w
       }
     }
 })
+
+test('a query whose answer has no encoding fails on each node, and the group continues', async (t) => {
+  const ring = replicated(protocol('ring'), (ctx) => {
+    const state = ctx.state({ link: { next: null } })
+    return {
+      close: () => {
+        state.link.next = state.link
+      },
+      read: query(() => state.link),
+    }
+  })
+  const site = await new GroupSite('abc', ({ system, disk }) => replicaGroup(system, ring, { disk })).start()
+  await site.ask('a', 'close')
+
+  for (const name of 'abc') {
+    const { outcome, cause } = await t.throwsAsync(site.ask(name, 'read'))
+    t.deepEqual([outcome, cause.causeCode], ['failed', 'NOT_SERIALIZABLE'])
+    await site.ask(name, 'close')
+  }
+})

@@ -26,17 +26,23 @@ export function termStartsOf(
 ): readonly TermStart[] {
   const starts = [...earlier]
   let previousTerm = base.term
-  for (const { term, index, data } of entries) {
+  // A snapshot calls this too rarely for the optimizer, and without it an iterator allocates for each entry.
+  for (let i = 0; i < entries.length; i++) {
+    const { term, index, data } = entries[i]!
     if (term !== previousTerm) starts.push([term, index, previousTerm, []])
     previousTerm = term
     const start = starts.at(-1)
-    if (start === undefined) continue
-    const [, firstIndex, termBefore, samples] = start
-    if (samples.length === MAX_SAMPLES || index !== firstIndex + 2 ** samples.length) continue
-    const sample = checksum(data.subarray(0, SAMPLED_BYTES))
-    starts[starts.length - 1] = [term, firstIndex, termBefore, [...samples, sample]]
+    if (start !== undefined && isSampled(start, index)) starts[starts.length - 1] = withSample(start, data)
   }
   return starts.slice(-KEPT_TERMS)
+}
+
+function isSampled({ 1: firstIndex, 3: samples }: TermStart, index: number): boolean {
+  return samples.length < MAX_SAMPLES && index === firstIndex + 2 ** samples.length
+}
+
+function withSample([term, index, previousTerm, samples]: TermStart, data: Uint8Array): TermStart {
+  return [term, index, previousTerm, [...samples, checksum(data.subarray(0, SAMPLED_BYTES))]]
 }
 
 /** Whether two logs have begun the same term with different entries. */
