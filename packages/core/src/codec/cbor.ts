@@ -2,7 +2,6 @@ import { addExtension, Encoder, type Options, Tag } from 'cbor-x'
 import { FrameTooLargeError, MalformedFrameError, toError } from '../host/errors.ts'
 import { ClusterRef } from '../kernel/actor/cluster-ref.ts'
 import type { ActorRef, AnyRef } from '../kernel/actor/ref.ts'
-import { decoded, Undecoded } from '../kernel/actor/undecoded.ts'
 import { ownBytes } from './block.ts'
 import type { Encoded } from './encoded.ts'
 import { decodedObjects, fastDecode, NOT_DECODED } from './fast-decode.ts'
@@ -95,9 +94,8 @@ export class Cbor implements RefForm {
    * @throws {NotSerializableError | FrameTooLargeError}
    */
   encodeAny(value: unknown, message: string, maxBytes: number = Number.POSITIVE_INFINITY): Uint8Array {
-    const hasUndecoded = Array.isArray(value) && value.some((item) => item instanceof Undecoded)
     const { content, isOdd } = itemOf(
-      hasUndecoded ? value.map(decoded) : decoded(value),
+      value,
       message,
       (ref) => this.piecesOf(ref),
       maxBytes,

@@ -1,5 +1,6 @@
 import { FrameTooLargeError, NotSerializableError, toError } from '../host/errors.ts'
 import { ActorRef, type AnyRef } from '../kernel/actor/ref.ts'
+import { Undecoded } from '../kernel/actor/undecoded.ts'
 import { describeHidden, hidesState, isOpaqueSubclass, nameOf } from './hidden-state.ts'
 import {
   BYTES_TAG,
@@ -109,6 +110,7 @@ export function itemOf(
     if (sizeBytes > maxBytes) throw new FrameTooLargeError(sizeBytes, maxBytes)
   }
   const visit = (value: unknown, depth: number): unknown => {
+    if (value instanceof Undecoded) return visit(value.decode(), depth)
     count(leastBytesOf(value))
     if (depth > MAX_DEPTH) throw new Refusal(`nested deeper than ${MAX_DEPTH}`)
     if (typeof value === 'string') isOdd ||= !value.isWellFormed()

@@ -40,14 +40,14 @@ export {
   timeToStopMs,
 } from '../kernel/actor/stopping.ts'
 export { inFrontOf, type SharedQueue, threadingOf, threadLoadOf } from '../kernel/actor/threading.ts'
-export { pairOf } from '../kernel/actor/undecoded.ts'
+export { CARRIES, decoded, pairOf, Undecoded } from '../kernel/actor/undecoded.ts'
 export type { Watcher } from '../kernel/actor/watcher.ts'
 export { Fifo } from '../kernel/mailbox/fifo.ts'
 export { resumeAfterWork } from '../kernel/supervision/strategies.ts'
 
 // Running actors
 
-export { relay } from '../kernel/cell/answering.ts'
+export { relay, takesUndecoded } from '../kernel/cell/answering.ts'
 export { ContextKey } from '../kernel/cell/context-keys.ts'
 export { askTimeoutOf } from '../kernel/cell/incarnation.ts'
 export { LocalRef } from '../kernel/cell/local-ref.ts'

@@ -16,8 +16,10 @@ import {
   acceptsUndecoded,
   askWith,
   asRouter,
+  CARRIES,
   captureContext,
   checkOptions,
+  decoded,
   defined,
   type EarlierQueue,
   Fifo,
@@ -31,6 +33,8 @@ import {
   queuedFor,
   relayedByRouter,
   TrackedTell,
+  takesUndecoded,
+  Undecoded,
 } from '@troupe/core/internal/kernel'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, dropTell, refuse, warnOfTell, withRole } from '../relay.ts'
@@ -204,6 +208,10 @@ class Node {
     return this.#accept(name, payload, false)
   }
 
+  [CARRIES](name: string): boolean {
+    return !name.startsWith('$') && takesUndecoded(this.#service, name)
+  }
+
   $serve([name, payload, atMost = Number.POSITIVE_INFINITY]: readonly [string, unknown, number?]): never {
     // This is not an error: the caller prefers another node.
     if (this.#inFlight + this.#queued > atMost) return this.$load() as never
@@ -227,7 +235,8 @@ class Node {
     const { self, remainingMs, clock, caller } = this.#ctx
     if (this.#drained !== null) return this.#refuse(name, new NodeDrainingError(self.path))
     const context = captureContext(this.#ctx)
-    if (remainingMs === null) return this.#acceptTell({ name, payload, caller, context, sizeBytes: 0 })
+    if (remainingMs === null)
+      return this.#acceptTell({ name, payload: decoded(payload), caller, context, sizeBytes: 0 })
     if (this.#isFull(remainingMs)) this.#dropExpired()
     if (this.#isFull(remainingMs)) {
       this.#admission.wasFull()
@@ -348,7 +357,9 @@ class Node {
         ? this.#bypassed
         : { waitedMs: arrival.timeoutMs - timeoutMs, roundTripMs: arrival.roundTripMs, node: this.#bypassed.node }
     const passage = passageFor(this.#ctx, reply, timeoutMs, caller).through(queue)
-    askWith(this.#service, name, payload, passage, new Served(this.#outcomes, ask))
+    // The service may have another handler than at the arrival of the ask.
+    const sent = payload instanceof Undecoded && !this[CARRIES](name) ? payload.decode() : payload
+    askWith(this.#service, name, sent, passage, new Served(this.#outcomes, ask))
   }
 
   #askAnswered({ reply, reports, onEnd }: Ask, value: unknown): void {

@@ -1,6 +1,7 @@
 import { type Actor, type AnyRef, actor, type Context, type Deferred, protocol, type Ref } from '@troupe/core'
 import {
   builtIn,
+  CARRIES,
   currentAsk,
   encodesAnswer,
   explainTimeout,
@@ -94,6 +95,8 @@ export function frontOf({ name, program, reads }: Settings, routeNow: () => Rout
         handlers.push([output, (request) => subscription.handle(request as OutputRequest<unknown>)])
       return {
         ...(Object.fromEntries(handlers) as object),
+        // Only a local ask has an id, so the wrapped payload is at most an item of an array.
+        [CARRIES]: (message: string) => facade.kinds.get(message) === 'write',
         $routed: () => {
           route = routeNow()
           const { history } = route

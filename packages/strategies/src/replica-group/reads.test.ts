@@ -239,6 +239,34 @@ test('an answer that passes a group and a node in its bytes reaches its caller w
     }
 })
 
+test('a write that passes a node and a group in its bytes is applied whole, on whichever node the primary is', async (t) => {
+  const Notes = protocol('notes')
+  const notes = replicated(Notes, (ctx) => {
+    const state = ctx.state({ notes: [] })
+    return { add: (note) => state.notes.push(note), read: query(() => state.notes) }
+  })
+  const systems = {}
+  const join = ({ system, disk, name }) => {
+    const group = replicaGroup(system, notes, { disk, holdsCopies: name !== 'd' })
+    const service = actor(Notes, (ctx) => ({ add: () => ctx.forward(group) }))
+    system.register(protocol(name), system.spawn(node(service, { maxInFlight: 1 })))
+    systems[name] = system
+    return group
+  }
+  const { world, refs } = await new GroupSite('abcd', join).start()
+  const sent = []
+  const noteOf = (length) => sent[sent.push({ text: 'x'.repeat(length), at: new Date(sent.length) }) - 1]
+
+  for (const name of 'abc') {
+    const target = await world.during(systems.d.find(protocol(name)))
+    await world.during(target.ask('add', noteOf(100)))
+    target.tell('add', noteOf(100))
+    await world.during(Promise.all([100, 100, 70_000].map((length) => target.ask('add', noteOf(length)))))
+  }
+
+  t.deepEqual(await world.during(refs.d.ask('read')), sent)
+})
+
 test('a query whose answer has no encoding fails on each node, and the group continues', async (t) => {
   const ring = replicated(protocol('ring'), (ctx) => {
     const state = ctx.state({ link: { next: null } })

@@ -1,6 +1,6 @@
 /**
  * A payload or an answer from another node that is still in its bytes, because this node may only pass it on. The encoder copies those
- * bytes, if it is the whole value or an item of that. A program never gets one.
+ * bytes. A program never gets one.
  */
 export abstract class Undecoded {
   /** Returns a new copy of the value. It does not throw. */
@@ -8,6 +8,9 @@ export abstract class Undecoded {
   /** Decodes the first item of an array with two, and leaves the second in its bytes. @returns null for any other value */
   abstract split(): readonly [unknown, Undecoded] | null
 }
+
+/** The key of a method `(name) => boolean` among the handlers of a built-in actor: whether that message may have an `Undecoded` payload. */
+export const CARRIES: unique symbol = /* @__PURE__ */ Symbol('troupe.carries')
 
 export function decoded(value: unknown): unknown {
   return value instanceof Undecoded ? value.decode() : value

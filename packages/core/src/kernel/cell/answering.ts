@@ -5,7 +5,7 @@ import { type ActorRef, type AnyRef, asActorRef } from '../actor/ref.ts'
 import { Undecoded } from '../actor/undecoded.ts'
 import { callerOf, tellBy } from '../ask/caller.ts'
 import type { EndedMessage } from '../ask/late-answers.ts'
-import { type Envelope, nameOf, type Origin } from '../ask/origin.ts'
+import { type Envelope, nameOf } from '../ask/origin.ts'
 import { markHandledBy } from './built-in.ts'
 import type { Cell } from './cell.ts'
 import { expectForwarded } from './finishing.ts'
@@ -61,12 +61,14 @@ function passOn(cell: Cell, message: Message, to: ActorRef<never>, name: string 
   const origin = taken?.remainingMs() == null ? tellBy(callerOf(envelope), sentName) : taken
   if (origin?.isHandled === true && to instanceof LocalRef) expectForwarded(to)
   const sent = name === undefined ? message.payload : payload
-  const mustDecode = sent instanceof Undecoded && !acceptsUndecoded(to, sentName, origin)
+  const mustDecode =
+    sent instanceof Undecoded && !(takesUndecoded(to, sentName) && (origin !== null || !(to instanceof LocalRef)))
   to.deliver(sentName, mustDecode ? sent.decode() : sent, origin)
 }
 
-function acceptsUndecoded(to: ActorRef<never>, name: string, origin: Origin | null): boolean {
+/** Whether a message to an actor may have an `Undecoded` payload. A local one also needs an origin. */
+export function takesUndecoded(to: AnyRef, name: string): boolean {
   if (!(to instanceof LocalRef)) return 'acceptsUndecoded' in to && to.acceptsUndecoded === true
   // A subclass may read the payload before it queues the message.
-  return origin !== null && to.constructor === LocalRef && to.target.acceptsUndecoded?.(name) === true
+  return to.deliver === LocalRef.prototype.deliver && to.target.acceptsUndecoded?.(name) === true
 }

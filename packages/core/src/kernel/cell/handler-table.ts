@@ -1,5 +1,6 @@
 // Finds the handler of a message in an actor's behaviour. The cell caches the most frequent handler, and `Waiting` a few more.
 import { CHILD_FAILED } from '../actor/protocol.ts'
+import { CARRIES } from '../actor/undecoded.ts'
 import type { Cell } from './cell.ts'
 import type { Handler } from './waiting.ts'
 import { followHandler, followsHandler, followsMessage } from './work.ts'
@@ -65,7 +66,9 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
 }
 
 /** Whether the handler of a message cannot read its payload, like `() => ctx.forward(target)`. False until the handler is cached. */
-export function ignoresPayload({ firstName, firstHandler, waiting }: Cell, name: string): boolean {
+export function ignoresPayload({ handlers, firstName, firstHandler, waiting }: Cell, name: string): boolean {
+  const carrier = handlers as { [CARRIES]?(name: string): boolean }
+  if (carrier[CARRIES] !== undefined) return carrier[CARRIES](name)
   if (name === firstName) return takesNoArguments(firstHandler)
   const at = waiting === null ? -1 : waiting.otherHandlers.indexOf(name)
   return at >= 0 && takesNoArguments(waiting!.otherHandlers[at + 1] as Handler)

@@ -4,9 +4,12 @@ import {
   acceptsUndecoded,
   askWith,
   currentAsk,
+  decoded,
   pairOf,
   passageFor,
   RenewedMap,
+  takesUndecoded,
+  Undecoded,
 } from '@troupe/core/internal/kernel'
 import { overdueMs, patiently, tellAhead, withLag } from '@troupe/core/internal/network'
 import { SessionExpiredError } from './errors.ts'
@@ -353,10 +356,11 @@ export class Client {
     }
     const [first = request.place.sequence] = this.#unanswered
     const { session, sequence } = request.place
+    const operation = takesUndecoded(member, '$write') ? payload : decodedOperation(payload)
     const write: SessionWrite<unknown> =
       this.#unsent === null
-        ? { session, sequence, answered: first - 1, operation: payload }
-        : { session, sequence, answered: first - 1, operation: payload, after: this.#predecessorOf(request) }
+        ? { session, sequence, answered: first - 1, operation }
+        : { session, sequence, answered: first - 1, operation, after: this.#predecessorOf(request) }
     this.#ask(attempt, kind === 'part' ? '$part' : '$write', write)
   }
 
@@ -652,6 +656,12 @@ function requestOf(reply: Reply, untilMs: number, kind: Request['kind'], payload
     suspicion: null,
     unexplained: null,
   }
+}
+
+/** A group's front passes on a payload of another node in its bytes: as the operation, or as an item of that. */
+function decodedOperation(operation: unknown): unknown {
+  const hasUndecoded = Array.isArray(operation) && operation.some((item) => item instanceof Undecoded)
+  return hasUndecoded ? operation.map(decoded) : decoded(operation)
 }
 
 function isWrite(kind: Request['kind']): kind is 'write' | 'part' {
