@@ -390,6 +390,13 @@ slowTest('the bench of maintenance compares two clusters [real time]', async (t)
 })
 
 const home = process.env.TROUPE_TRACES
+test('payloads compares each operation of each place with its plain way', async (t) => {
+  const { status, out, err } = await bench('payloads', '--quick', '--rounds=1', '--only=nested,bytes', '--json')
+
+  t.is(status, 0, err)
+  t.is(JSON.parse(out).cells.filter(({ ratio }) => ratio >= 0).length, 2 * 20)
+})
+
 /** Traces of the quick suite. All traces take minutes. */
 const QUICK = ['lirs-multi1', 'lirs-cpp', 'lirs-cs', 'lirs-ps']
 

@@ -17,6 +17,7 @@ import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
 import { overload } from './overload/overload.ts'
 import { hops, path } from './path/path.ts'
+import { payloads } from './payloads/payloads.ts'
 import { postgresBench } from './postgres/postgres.ts'
 import { remote } from './remote/remote.ts'
 import { backup } from './replication/backup.ts'
@@ -42,6 +43,7 @@ const benches: readonly Bench[] = [
   remote,
   path,
   hops,
+  payloads,
   keyspace,
   keyspaceChanges,
   backup,
