@@ -33,10 +33,12 @@ export type Fields = Readonly<Record<string, string | undefined>>
 /** One request. It is aborted by its signal, or when its time is over. */
 export class Attempt {
   readonly #controller = new AbortController()
-  /** Aborts when the attempt ends. */
+  /** Aborts when the attempt ends, unless it is complete. */
   readonly signal: AbortSignal = this.#controller.signal
   /** The `Retry-After` of its response. */
   waitMs = 0
+  /** Whether its response has arrived whole. Its end then aborts nothing, which would cost a tenth of a small request. */
+  isComplete = false
   readonly #outer: AbortSignal | undefined
   readonly #unlisten: (() => void) | undefined
 
@@ -88,7 +90,7 @@ export class Attempt {
 
   readonly end = (): void => {
     this.#unlisten?.()
-    this.#controller.abort()
+    if (!this.isComplete) this.#controller.abort()
   }
 }
 
@@ -124,7 +126,8 @@ function reasonOf(error: unknown): string {
 /** @returns undefined for a text that is no JSON */
 export function jsonOf(text: string): unknown {
   try {
-    return JSON.parse(text)
+    // An error costs microseconds, and the status 204 has no text.
+    return text === '' ? undefined : JSON.parse(text)
   } catch {
     return undefined
   }

@@ -110,6 +110,7 @@ export class Endpoint {
       const timed = { ...request, headers: { ...request.headers, ...prefer } }
       const response = await this.#send(timed, attempt, untilMs - Date.now(), await this.#token())
       const text = await attempt.within(untilMs - Date.now(), () => response.text())
+      attempt.isComplete = true
       const json = jsonOf(text)
       if ((json === undefined && response.status !== 204) || request.isAnswer?.(json) === false) throw errorOf(response)
       return revived(json)
@@ -318,7 +319,10 @@ function hedged(
         if (error instanceof HttpError && error.outcome === 'failed') reject(error)
       })
     }, intervalMs)
-  }).finally(() => clearInterval(timer))
+  }).finally(() => {
+    clearInterval(timer)
+    copy?.end()
+  })
 }
 
 /** Ends early if the signal aborts. */

@@ -17,40 +17,57 @@ const TAGS: Readonly<Record<string, (content: unknown) => { readonly value: unkn
 }
 
 /** @throws {TypeError} for a value that has no JSON form, such as a ref */
-export function toJson(value: unknown, replacer?: (name: string, value: unknown) => unknown): string {
-  return JSON.stringify(tagged(value), replacer)
+export function toJson(value: unknown): string {
+  return JSON.stringify(tagged(value))
 }
 
 /** Replaces the tags in the result of `JSON.parse`, in place. @throws for an invalid tag */
 export function revived(json: unknown): unknown {
+  if (typeof json !== 'object' || json === null) return json
   if (Array.isArray(json)) return json.map(revived)
-  if (!isPlain(json)) return json
-  const tag = tagOf(json)
-  if (tag === null) return revivedFields(json)
-  const read = TAGS[tag]!(json[tag])
+  const object = json as Record<string, unknown>
+  const names = Object.keys(object)
+  const tag = tagOf(names)
+  if (tag === null) return revivedFields(object, names)
+  const read = TAGS[tag]!(object[tag])
   if (read === null) throw new TypeError(`the content of "${tag}" is invalid`)
   return read.value
 }
 
-function revivedFields(object: Record<string, unknown>): object {
-  for (const name of Object.keys(object)) object[name] = revived(object[name])
+function revivedFields(object: Record<string, unknown>, names = Object.keys(object)): object {
+  for (const name of names) {
+    const field = object[name]
+    if (typeof field === 'object') object[name] = revived(field)
+  }
   return object
 }
 
-function tagged(value: unknown): unknown {
+/** Returns a copy that has only the values of JSON. @throws {TypeError} */
+export function tagged(value: unknown): unknown {
   if (typeof value === 'number') return isExact(value) ? value : { $number: String(value) }
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
   if (value === undefined) return { $undefined: true }
   if (typeof value === 'bigint') return { $bigint: String(value) }
-  if (Array.isArray(value)) return Array.from(value, tagged)
+  if (Array.isArray(value)) return [...value].map(tagged)
+  if (isPlain(value)) return taggedFields(value)
   if (value instanceof Date) return { $date: value.toISOString() }
   if (value instanceof Uint8Array) return { $bytes: value.toBase64() }
   if (value instanceof Set) return { $set: tagged([...value]) }
   if (value instanceof Map) return { $map: tagged([...value]) }
-  if (!isPlain(value)) throw new TypeError(`${(value as object).constructor?.name} has no JSON form; send plain data`)
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined)
-  const object = Object.fromEntries(fields.map(([name, field]) => [name, tagged(field)]))
-  return tagOf(object) === null ? object : { $object: object }
+  throw new TypeError(`${(value as object).constructor?.name} has no JSON form; send plain data`)
+}
+
+function taggedFields(value: Record<string, unknown>): object {
+  // The spread makes `__proto__` an own field, so that setting it changes no prototype.
+  const object = { ...value }
+  const names = Object.keys(object)
+  for (const name of names) {
+    const field = object[name]
+    if (field === undefined) delete object[name]
+    else if (typeof field !== 'string') object[name] = tagged(field)
+  }
+  const mayBeTag = names.some((name) => name[0] === '$')
+  return mayBeTag && tagOf(Object.keys(object)) !== null ? { $object: object } : object
 }
 
 /** A server rejects an integer beyond 2^53, because its digits may have been lost. From 1e21 on, JSON has an exponent. */
@@ -59,8 +76,7 @@ function isExact(number: number): boolean {
   return size <= Number.MAX_SAFE_INTEGER || (size >= 1e21 && size < Infinity)
 }
 
-function tagOf(object: object): string | null {
-  const names = Object.keys(object)
+function tagOf(names: readonly string[]): string | null {
   return names.length === 1 && Object.hasOwn(TAGS, names[0]!) ? names[0]! : null
 }
 
@@ -68,7 +84,7 @@ function tagOf(object: object): string | null {
 export function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false
   const prototype = Object.getPrototypeOf(value)
-  return prototype === null || Object.getPrototypeOf(prototype) === null
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
 function matches(text: unknown, pattern: RegExp): text is string {

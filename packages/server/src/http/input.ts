@@ -1,6 +1,6 @@
 /** Reads the untrusted parts of a request. Each function throws a {@link Problem} that names the way out. */
 import { hash } from 'node:crypto'
-import { revived, toJson } from '../http-client/tagged-json.ts'
+import { revived, tagged } from '../http-client/tagged-json.ts'
 import type { Exchange } from './exchange.ts'
 import { Problem } from './problems.ts'
 
@@ -22,6 +22,8 @@ export function payloadOf(body: Uint8Array | string): unknown {
   checkText(text)
   try {
     const json: unknown = JSON.parse(text)
+    // A name may be written with escapes.
+    if (!text.includes('$') && !text.includes('__proto__') && !text.includes('\\u')) return json
     if (hashedIn(json) > MAX_HASHED)
       throw malformed(`the maps and sets of the payload have over ${MAX_HASHED} keys that are not strings; use arrays`)
     return revived(json)
@@ -55,9 +57,12 @@ function checkText(text: string): void {
 
 /** @returns the index of the closing quote */
 function endOfString(text: string, start: number): number {
-  let at = start + 1
-  while (at < text.length && text[at] !== '"') at += text[at] === '\\' ? 2 : 1
-  return at
+  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0
+    while (text[at - 1 - backslashes] === '\\') backslashes++
+    if (backslashes % 2 === 0) return at
+  }
+  return text.length
 }
 
 /** @returns the index of its last character */
@@ -108,11 +113,16 @@ export function requestIdOf({ 'idempotency-key': key }: Exchange['headers']): st
 
 /** A digest of a payload, which is stored with its key. Spaces and the order of fields do not change it. */
 export function fingerprintOf(payload: unknown): string {
-  const sorted = (_name: string, value: unknown): unknown =>
-    typeof value !== 'object' || value === null || Array.isArray(value)
-      ? value
-      : Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-  return hash('sha256', toJson(payload, sorted), 'base64url').slice(0, 22)
+  return hash('sha256', JSON.stringify(sorted(tagged(payload))), 'base64url').slice(0, 22)
+}
+
+/** A replacer would do the same, but `JSON.stringify` takes several times as long with one. `payloadOf` has refused `__proto__`. */
+function sorted(json: unknown): unknown {
+  if (typeof json !== 'object' || json === null) return json
+  if (Array.isArray(json)) return json.map(sorted)
+  const copy: Record<string, unknown> = {}
+  for (const name of Object.keys(json).sort()) copy[name] = sorted(json[name as keyof object])
+  return copy
 }
 
 /** The time of `Prefer: wait=SECONDS` (RFC 7240), in ms. */
