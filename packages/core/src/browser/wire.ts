@@ -86,7 +86,7 @@ function checksum(frame: Uint8Array): number {
   const sums = [length, length, length, length]
   let at = CONTENT_AT
   for (; at + 16 <= length; at += 16)
-    for (const i of sums.keys()) sums[i] = mixed(sums[i]!, view.getInt32(at + 4 * i, true))
+    for (let i = 0; i < 4; i++) sums[i] = mixed(sums[i]!, view.getInt32(at + 4 * i, true))
   const sum = frame.subarray(at).reduce(
     mixed,
     sums.reduce((all, each) => mixed(all, each)),

@@ -37,6 +37,9 @@ export function encode(
   return encodeItem(itemOf(value, message, piecesOf, maxBytes).content)
 }
 
+/** Up to this length a loop is faster than a call of the platform. So many bytes are free after each part. */
+const SHORT = 64
+
 /** Encodes an item of `itemOf`. Nodes use it for items that cbor-x cannot write. */
 export function encodeItem(item: unknown): Uint8Array {
   let bytes = new Uint8Array(256)
@@ -44,7 +47,7 @@ export function encodeItem(item: unknown): Uint8Array {
 
   const put = (part: ArrayLike<number>): void => {
     const end = at + part.length
-    if (end > bytes.length) {
+    if (end + SHORT > bytes.length) {
       const grown = new Uint8Array(2 * end)
       grown.set(bytes)
       bytes = grown
@@ -64,8 +67,11 @@ export function encodeItem(item: unknown): Uint8Array {
     put(part)
   }
   const write = (item: unknown): void => {
-    if (typeof item === 'string') run(0x60, bytesOf(item))
-    else if (typeof item === 'number') {
+    if (typeof item === 'string') {
+      if (item.length > SHORT || /[^ -~]/.test(item)) return void run(0x60, bytesOf(item))
+      head(0x60, item.length)
+      for (let i = 0; i < item.length; i++) bytes[at++] = item.charCodeAt(i)
+    } else if (typeof item === 'number') {
       if (Number.isInteger(item) && Math.abs(item) < 2 ** 32)
         return void (item < 0 ? head(0x20, -1 - item) : head(0, item))
       put([0xfb])
@@ -169,7 +175,12 @@ export function decode(
   /** Reads what follows the head of a string, an array, a map or a tag. */
   const content = (major: number, length: number, depth: number): unknown => {
     if (major === 2) return run(length)
-    if (major === 3) return textOf(run(length))
+    if (major === 3) {
+      let text = ''
+      // Longer concatenated strings are trees.
+      while (length < 13 && text.length < length && bytes[at]! < 0x80) text += String.fromCharCode(bytes[at++]!)
+      return text.length === length ? text : text + textOf(run(length - text.length))
+    }
     // Makes each key an own property, also `__proto__`.
     if (major === 5) return Object.fromEntries(entries(length, depth))
     if (major === 6) return tagged(length, depth)
