@@ -19,7 +19,7 @@ const MAKERS = {
     exchange: n % 40,
     isSettled: n % 2 === 0,
   })),
-  /** Nested objects, with short texts and one of three variants. */
+  /** Nested objects with texts, and one of three variants. 10 MB of them stay below the limit of objects for HTTP. */
   nested: listOf((n) => ({
     id: `event-${n}`,
     user: { name: wordsOf(LATIN, n, 2), email: `user-${n}@example.com`, roles: ['reader', n % 2 ? 'writer' : 'owner'] },
@@ -29,7 +29,7 @@ const MAKERS = {
       { type: 'buy', sku: `tea-${n % 500}`, lines: [1, 2].map((count) => ({ count, cents: 450 * count })) },
     ][n % 3],
     comment: wordsOf(LATIN, n, 5),
-    description: wordsOf(LATIN, n + 1, 40),
+    description: wordsOf(LATIN, n + 1, 60),
   })),
   /** Mostly long texts that never repeat. */
   ids: listOf((n) => ({ id: uuidOf(n), owner: uuidOf(n + 1), createdAt: new Date(1.9e12 + n).toISOString() })),
