@@ -287,8 +287,8 @@ function readArray(length: number, depth: number): unknown {
   return array
 }
 
-/** Maximum of keys in a map that are looked up among known ones. A map with more keys has data for keys. */
-const MAX_WORDS = 256
+/** After so many unexpected keys, the others of an object are not looked up: they are probably data. A shape is learned in several steps. */
+const MAX_UNEXPECTED = 3
 
 /** The first key of the last map, by the number of keys and by depth. */
 const chains: readonly KnownKey[] = Array.from({ length: 64 }, keyChain)
@@ -302,15 +302,17 @@ function readObject(length: number, depth: number): unknown {
 /** Reads `length` keys and values into `object`. */
 function readFields(object: Record<string, unknown>, length: number, depth: number): unknown {
   let previous = chains[((depth & 7) << 3) | (length & 7)]!
+  let unexpected = 0
   for (let i = 0; i < length; i++) {
     const known = previous.next
     let key: string
-    if (known !== null && i < MAX_WORDS && isHere(known.bytes)) {
+    if (known !== null && unexpected <= MAX_UNEXPECTED && isHere(known.bytes)) {
       at += known.bytes.length
       key = known.text
       previous = known
     } else {
-      const text = i < MAX_WORDS ? readKey() : readNewKey()
+      const isLookedUp = ++unexpected <= MAX_UNEXPECTED
+      const text = isLookedUp ? readKey() : readNewKey()
       if (text === undefined) return leave()
       if (text === '__proto__') {
         // An assignment would change the prototype of the object.
@@ -324,7 +326,7 @@ function readFields(object: Record<string, unknown>, length: number, depth: numb
         continue
       }
       key = text
-      const found = i < MAX_WORDS ? knownKey(text) : null
+      const found = isLookedUp ? knownKey(text) : null
       if (found !== null) {
         previous.next = found
         previous = found

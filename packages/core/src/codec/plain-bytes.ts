@@ -50,7 +50,7 @@ let deepest = 0
 let objects = 0
 
 /**
- * Checks the value of a member, in a fifth of the time of decoding it. It does not apply the limits for strangers.
+ * Checks the value of a member, in less than half of the time of decoding it. It does not apply the limits for strangers.
  *
  * @returns null for a small value, and for one with anything but primitives, arrays, objects, bytes, dates, sets and maps
  *   with texts for keys
