@@ -151,7 +151,9 @@ class Judge {
     }
     if (part.op.startsWith('tell') && turns.slice(0, -1).some(({ end }) => end === 'failure'))
       return 'E6 Tells: a tell is repeated after its failure'
-    if (deadlineMs !== null && turns.some((turn) => (turn.deadlineMs ?? 0) > deadlineMs + TRAVEL_MS))
+    // One turn answers all askers with the same id.
+    const lastDeadlineMs = Math.max(...this.#repetitions(message).map((each) => each.deadlineMs ?? 0))
+    if (deadlineMs !== null && turns.some((turn) => (turn.deadlineMs ?? 0) > lastDeadlineMs + TRAVEL_MS))
       return 'E12 An entity is an actor: a handler has more time than its asker'
     return null
   }
@@ -209,11 +211,22 @@ class Judge {
     // A reply that is settled beside a hanging handler is part of that turn. Only a waiting message ends it.
     const hangs = this.#journal.turns.some((each) => hasStep(each, 'hang'))
     if (hangs && kind === 'unknown' && turns.some(({ end }) => end === 'later')) return null
+    if (kind === 'unknown' && chain.some((each) => this.#isBehindFailingTell(each, atMs))) return null
     if (atMs >= message.deadlineMs!) return 'E12 An entity is an actor: an ask waits until its time is over'
     if (kind === 'unknown' && turns.some((each) => this.#mayLoseOutcome(each))) return null
     if (error!.reason === 'unhandled' && this.#faults > 1) return null
     if (turns.at(-1)?.end === 'failure') return 'E9 One key’s fault: the asker does not learn of a failure'
     return `E3 Once: a request ends as ${kind} without a cause`
+  }
+
+  /** Whether a forward has waited until `untilMs`, because it must not overtake a durable message of its sender. */
+  #isBehindFailingTell({ id, part, from, to, turns }: Message, untilMs: number): boolean {
+    if (part.op !== 'forward' || typeof from === 'string' || turns.some(({ atMs }) => atMs < untilMs)) return false
+    return this.#journal.messages.some((tell) => {
+      const isAhead = tell.part.op === 'ctx.tell' && tell.id < id && tell.to === to
+      const attempts = tell.turns.filter(({ atMs }) => atMs < untilMs)
+      return isAhead && (tell.from as Turn).key === from.key && attempts.at(-1)?.end === 'failure'
+    })
   }
 
   /** Whether a sender is the page, and a fault may have ended its connection. */
