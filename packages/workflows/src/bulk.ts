@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { checkOptions, is, type OptionCheck, requireOptions, toError } from '@troupe/core/internal/kernel'
+import { pause } from './waiting.ts'
 
 /** The counts of an action on many runs or jobs. */
 export interface Progress {
@@ -113,18 +114,4 @@ export async function runActions(
     await Promise.all(running)
   }
   return progress
-}
-
-/** Resolves after a time, when `work` has ended, or when the system stops. */
-function pause(system: ActorSystem, ms: number, work?: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    const forget = system.onStop('actors-stopped', 'an action on many items', () => resolve())
-    const end = (): void => {
-      timer.cancel()
-      forget()
-      resolve()
-    }
-    const timer = system.after(ms, end)
-    void work?.then(end)
-  })
 }

@@ -23,8 +23,6 @@ export const MAX_PRIORITY = 100
 export const NO_JOB: number = MAX_PRIORITY + 1
 /** The rate limiter reserves no later start, because a worker that stops would waste it. */
 export const RESERVED_MS = 1_000
-/** A wait for a result asks again after this time. */
-export const POLL_MS = 10_000
 export const KEPT_FAILURES = 10
 export const LIMITER_KEY = 'rate-limit'
 export const SCHEDULE_PREFIX = 'schedule/'
@@ -267,7 +265,7 @@ export interface PartitionMessages {
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
   cancel: (request: JobName & { readonly reason: string }) => boolean
-  /** A long poll. @returns null if the job has not ended after {@link POLL_MS} */
+  /** A long poll. @returns null if the job has not ended after `POLL_MS` */
   result: (request: JobName & { readonly hasKeepMs: boolean }) => Ending | 'not-found' | 'not-kept' | null
   pause: (isPaused: boolean) => void
   pauseFor: (forMs: number) => void

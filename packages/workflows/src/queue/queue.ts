@@ -1,12 +1,4 @@
-import {
-  type ActorSystem,
-  AskError,
-  type AskOptions,
-  type Extension,
-  extension,
-  hash32,
-  InvalidOptionError,
-} from '@troupe/core'
+import { type ActorSystem, type AskOptions, type Extension, extension, hash32, InvalidOptionError } from '@troupe/core'
 import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import { networkOf } from '@troupe/core/internal/network'
 import {
@@ -41,6 +33,7 @@ import {
   timesOf,
 } from '../schedule.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
+import { pollUntilAnswered } from '../waiting.ts'
 import { JobError, JobQueueFullError } from './errors.ts'
 import { Lane } from './lane.ts'
 import { LastWorkers } from './last-workers.ts'
@@ -62,7 +55,6 @@ import {
   type NewJob,
   PARTITION_KEYS,
   PARTITIONS,
-  POLL_MS,
   partitionOf,
   type QueueMessages,
   SCHEDULE_PREFIX,
@@ -448,24 +440,14 @@ export class Queue<T> {
   async result<R = unknown>(job: JobAddress, options: AskOptions = {}): Promise<R> {
     checkOptions('result', options, WAIT)
     const name = nameOf('result', job)
-    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
-    const { clock } = this.#local.system
     const title = titleOf(name, this.name)
     const request = { ...name, hasKeepMs: this.#local.options.settings.keepMs !== undefined }
-    const untilMs = clock.now() + timeoutMs
-    for (let leftMs = Math.max(1, timeoutMs); leftMs > 0; leftMs = untilMs - clock.now()) {
-      const poll = { ...options, timeoutMs: Math.min(leftMs, 2 * POLL_MS) }
+    const ending = await pollUntilAnswered(this.#local.system, options, (poll) => {
       const asked = this.#laneOf(name).afterAdds((partition) => partition.ask('result', request, poll))
-      const ending = await this.#local.lastWorkers.during(asked).catch((error) => {
-        signal?.throwIfAborted()
-        // A move or an outage loses the poll, but not the job.
-        const isLost = error instanceof AskError && (error.outcome === 'unknown' || error.reason === 'timeout')
-        if (isLost && error.reason !== 'aborted' && !this.#local.system.stopped) return null
-        throw error
-      })
-      if (ending !== null) return resultOf(title, ending) as R
-    }
-    throw new JobError('timeout', `${title} has not ended within timeoutMs, and continues`)
+      return this.#local.lastWorkers.during(asked)
+    })
+    if (ending === null) throw new JobError('timeout', `${title} has not ended within timeoutMs, and continues`)
+    return resultOf(title, ending) as R
   }
 
   /**

@@ -5,7 +5,6 @@ import type { RunError } from './errors.ts'
 import { decode, type Rewind } from './history.ts'
 import type { Timeline } from './timeline.ts'
 
-export const POLL_MS = 10_000
 export const KEEP_MS: number = 7 * 24 * 3_600_000
 export const SCHEDULE_PREFIX = '$troupe/schedule/'
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
@@ -227,7 +226,7 @@ export interface RunMessages {
   $parentReady: () => void
   $expire: () => void
   $sweep: () => void
-  /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
+  /** A long poll. @returns null if the run is still running or undoing after `POLL_MS` */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null
   /** With `stranded`, it also checks the code. */

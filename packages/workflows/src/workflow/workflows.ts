@@ -1,4 +1,4 @@
-import { type ActorSystem, AskError, type AskOptions, InvalidOptionError, type Payload } from '@troupe/core'
+import { type ActorSystem, type AskOptions, InvalidOptionError, type Payload } from '@troupe/core'
 import { checkOptions, is, requireOptions } from '@troupe/core/internal/kernel'
 import { checkSystem, internalsOf, joinOnce, statusParts } from '@troupe/core/internal/operations'
 import {
@@ -23,6 +23,7 @@ import {
   timesOf,
 } from '../schedule.ts'
 import type { WorkflowsView } from '../views.ts'
+import { pollUntilAnswered } from '../waiting.ts'
 import { BulkCancel } from './bulk-cancel.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
@@ -31,7 +32,6 @@ import { listRuns, type RunFilter } from './listing.ts'
 import { LostWaits } from './lost-waits.ts'
 import {
   KEEP_MS,
-  POLL_MS,
   type RunInfo,
   type RunMessages,
   type RunStatus,
@@ -349,21 +349,10 @@ export class WorkflowRun<P extends WorkflowShape> {
    */
   async result(options: AskOptions = {}): Promise<Result<P>> {
     checkOptions('result', options, WAIT_OPTIONS)
-    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
-    const untilMs = this.#system.clock.now() + timeoutMs
-    for (let leftMs = Math.max(1, timeoutMs); leftMs > 0; leftMs = untilMs - this.#system.clock.now()) {
-      const poll = { ...options, timeoutMs: Math.min(leftMs, 2 * POLL_MS) }
-      const outcome = await this.#ref.ask('$outcome', undefined, poll).catch((error) => {
-        signal?.throwIfAborted()
-        // A move or an outage loses the poll, but not the run.
-        const isLost = error instanceof AskError && (error.outcome === 'unknown' || error.reason === 'timeout')
-        if (isLost && error.reason !== 'aborted') return null
-        throw error
-      })
-      if (outcome?.status === 'completed') return decode(outcome.result) as Result<P>
-      if (outcome !== null) throw this.#error(outcome.error ?? runError('not-found', 'no run has this id'))
-    }
-    throw this.#error(runError('timeout', 'it has not ended within timeoutMs, and continues'))
+    const outcome = await pollUntilAnswered(this.#system, options, (poll) => this.#ref.ask('$outcome', undefined, poll))
+    if (outcome === null) throw this.#error(runError('timeout', 'it has not ended within timeoutMs, and continues'))
+    if (outcome.status === 'completed') return decode(outcome.result) as Result<P>
+    throw this.#error(outcome.error ?? runError('not-found', 'no run has this id'))
   }
 
   /** @returns null if no run has this id */

@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import type { EntityRows } from '@troupe/data'
+import { POLL_MS } from '../../waiting.ts'
 import type { State, StoredJob } from '../format.ts'
 import {
   BATCH_BYTES,
@@ -8,7 +9,6 @@ import {
   type FoundJob,
   type JobInfo,
   keyOf,
-  POLL_MS,
   prefixOf,
   type QueueContext,
   type Settings,
