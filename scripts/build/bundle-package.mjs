@@ -150,7 +150,7 @@ function partOf(path) {
   return /^((core|data)\/)?[^/]+/.exec(path)[0]
 }
 
-/** The module, or else the deepest folder, that has most of a file's code: `core-remoting`. */
+/** The module, or else the deepest folder, that has most of a file's code: `core-network`. */
 function nameOf(graph, paths) {
   const half = sizeOf(graph, paths) / 2
   let name = 'shared'

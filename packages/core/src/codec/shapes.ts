@@ -66,7 +66,7 @@ export class Shapes {
     return this.#readers[slotAt(bytes, at, count)]!
   }
 
-  /** Counts an object that no reader has known. */
+  /** Counts an object that was decoded without a compiled reader. */
   missed(object: object): void {
     if (--this.#untilSample > 0) return
     // The interval takes each value from 1 to 126 in turn, so that no order of objects hides a shape.
@@ -86,7 +86,7 @@ export class Shapes {
     if (!isCompilable(shape)) return
     const slot = slotAt(encodedKey(shape[0]!), 0, shape.length)
     const known = this.#variants.get(slot) ?? []
-    // A known shape is missed without `eval`, or if another encoder has written its keys in a longer form.
+    // A known shape is missed if the host forbids code from strings, or if another encoder has written its keys in a longer form.
     if (known.some((other) => other.every((key, i) => key === shape[i]))) return
     const variants = [...known, shape]
     if (sizeOf(variants.flat()) > MAX_READER_SIZE || this.#compiledSize + sizeOf(shape) > MAX_COMPILED_SIZE) {

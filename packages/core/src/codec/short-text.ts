@@ -47,7 +47,7 @@ function wordAt(bytes: Uint8Array, start: number, length: number): string | null
   return word
 }
 
-/** The UTF-16 code units of the present text. */
+/** The UTF-16 code units of the current text. */
 const units = new Uint16Array(MAX_BYTES)
 
 /** Decodes UTF-8, with halves of surrogate pairs. @returns null for a long text, and for invalid bytes (RFC 3629, 3) */

@@ -37,7 +37,7 @@ export function encode(
   return encodeItem(itemOf(value, message, piecesOf, maxBytes).content)
 }
 
-/** Up to this length a loop is faster than a call of the platform. So many bytes are free after each part. */
+/** Up to this length a loop is faster than a call of the platform. `put` leaves this many bytes free for it. */
 const SHORT = 64
 
 /** Encodes an item of `itemOf`. Nodes use it for items that cbor-x cannot write. */
@@ -177,7 +177,7 @@ export function decode(
     if (major === 2) return run(length)
     if (major === 3) {
       let text = ''
-      // Longer concatenated strings are trees.
+      // V8 keeps a concatenation of 13 or more characters as a tree, which is slow to compare.
       while (length < 13 && text.length < length && bytes[at]! < 0x80) text += String.fromCharCode(bytes[at++]!)
       return text.length === length ? text : text + textOf(run(length - text.length))
     }

@@ -188,8 +188,8 @@ export interface StateLimits {
   readonly timeMs?: number
 }
 
-/** The number of values between two looks at the clock. */
-const VALUES_PER_LOOK = 64
+/** The number of values between two clock checks. */
+const VALUES_PER_CHECK = 64
 
 /**
  * Copies `state` as plain data within limits: strings, numbers, booleans, null, arrays and objects. Leaves out methods, and
@@ -263,7 +263,7 @@ class StateCopy {
     if (this.#over) return true
     const { values } = this.#limits
     if (++this.#values > values) this.#over = true
-    else if (this.#values % VALUES_PER_LOOK === 0) this.#over = this.#clock.now() > this.#endMs
+    else if (this.#values % VALUES_PER_CHECK === 0) this.#over = this.#clock.now() > this.#endMs
     return this.#over
   }
 

@@ -299,7 +299,7 @@ export class Chooser<T extends Askable> {
   }
 }
 
-/** An ask that a target has. */
+/** An ask to a target, until its outcome. */
 class Sent<T extends Askable> implements AskListener {
   readonly target: T
   readonly listener: OutcomeListener

@@ -359,7 +359,7 @@ class Node {
     const passage = passageFor(this.#ctx, reply, timeoutMs, caller).through(queue)
     // The service may have another handler than at the arrival of the ask.
     const sent = payload instanceof Undecoded && !this[CARRIES](name) ? payload.decode() : payload
-    askWith(this.#service, name, sent, passage, new Served(this.#outcomes, ask))
+    askWith(this.#service, name, sent, passage, new ServiceAsk(this.#outcomes, ask))
   }
 
   #askAnswered({ reply, reports, onEnd }: Ask, value: unknown): void {
@@ -484,8 +484,8 @@ interface Outcomes {
   failed(ask: Ask, error: AskError): void
 }
 
-/** An ask that the service has. */
-class Served implements AskListener {
+/** An ask of the node to its service. */
+class ServiceAsk implements AskListener {
   readonly #outcomes: Outcomes
   readonly #ask: Ask
 

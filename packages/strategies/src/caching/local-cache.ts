@@ -83,12 +83,12 @@ export class LocalCache {
   get(key: string): unknown {
     const copy = this.#copyForAsker()
     const found = this.#hitUnsaved(key) ?? this.finder.find(key)
-    if (found instanceof Flight) return this.#await(found, copy)
+    if (found instanceof Flight) return this.#answerMiss(found, copy)
     this.finder.launch()
     return copy(found.value)
   }
 
-  #await(flight: Flight, copy: (value: unknown) => unknown): unknown {
+  #answerMiss(flight: Flight, copy: (value: unknown) => unknown): unknown {
     if (flight.isOver) return this.#answer([flight], (all) => copy(all[0]!.value), this.loader)
     const get = this.#currentGet(false)
     const reply = this.#ctx.reply()

@@ -4,7 +4,7 @@ import type { AnyRef } from './ref.ts'
 
 /**
  * How many messages an actor of this node still has to handle, the one whose handler is pending included. Costs two
- * comparisons and no message, so a balancer may look at it for each request.
+ * comparisons and no message, so a balancer may check it for each request.
  *
  * @returns null for an actor of another node, which only that node knows, and 0 for one that has ended
  */

@@ -1,4 +1,4 @@
-// A built-in actor passes a request on, and hears the outcome in a call. That needs no promise, no closure and no further microtask.
+// A built-in actor passes a request on, and gets the outcome in a call. That needs no promise, no closure and no further microtask.
 import type { Dispatcher } from '../dispatch/dispatcher.ts'
 import type { EarlierQueue } from '../overload/admission.ts'
 import { type AskOptions, IN_PLACE_OF } from './ask.ts'
@@ -7,7 +7,7 @@ import type { Origin } from './origin.ts'
 
 /** Gets the outcome of a request: one of these calls, once, in any asynchronous context. Neither may throw. */
 export interface AskListener {
-  /** Whether `answered` only gives its value to a reply for which that holds. See `Origin.acceptsUndecoded`. */
+  /** Whether `answered` only passes its value to a reply that accepts an `Undecoded` one. See `Origin.acceptsUndecoded`. */
   readonly acceptsUndecoded: boolean
   answered(value: unknown): void
   failed(error: unknown): void
@@ -77,7 +77,11 @@ export class Passage implements AskOptions {
     return this.#isTaken
   }
 
-  /** @returns false unless the ref is the one that was asked. One that asks another with these options may need that one's promise */
+  /**
+   * Lets the asked ref report the outcome without a promise.
+   *
+   * @returns false for any other ref: the asked one may pass these options to it, and needs a promise from it
+   */
   take(ref: object): boolean {
     if (ref !== this.#to || this.#isTaken) return false
     this.#isTaken = true

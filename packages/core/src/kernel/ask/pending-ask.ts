@@ -211,7 +211,7 @@ export class PendingAsk implements Origin, AskLoad, LazyTimeout {
     return this.target
   }
 
-  /** The promise of the answer, whose type only the caller knows. To be called once. */
+  /** The promise of the answer, whose type only the caller knows. To be called once. With a `Passage` for this ask, there is no promise. */
   answer(options?: object): Promise<never> {
     if (options instanceof Passage && options.take(this.#target)) {
       this.#passage = options

@@ -61,8 +61,8 @@ function passOn(cell: Cell, message: Message, to: ActorRef<never>, name: string 
   const origin = taken?.remainingMs() == null ? tellBy(callerOf(envelope), sentName) : taken
   if (origin?.isHandled === true && to instanceof LocalRef) expectForwarded(to)
   const sent = name === undefined ? message.payload : payload
-  const mustDecode =
-    sent instanceof Undecoded && !(takesUndecoded(to, sentName) && (origin !== null || !(to instanceof LocalRef)))
+  const isPlainLocalTell = origin === null && to instanceof LocalRef
+  const mustDecode = sent instanceof Undecoded && (isPlainLocalTell || !takesUndecoded(to, sentName))
   to.deliver(sentName, mustDecode ? sent.decode() : sent, origin)
 }
 

@@ -22,7 +22,7 @@ export const QUEUE_UNFINISHED =
 
 let restarting = 0
 
-/** Whether any actor of this process is restarting: one number to look at, where routers would look at each target. */
+/** Whether any actor of this process is restarting: routers check this one number instead of each target. */
 export function isAnyRestarting(): boolean {
   return restarting > 0
 }

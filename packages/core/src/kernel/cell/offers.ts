@@ -30,7 +30,7 @@ export function waitForRoom(cell: Cell, offer: PendingOffer, payload: unknown, e
     if (isQueued) expect()
     return isQueued
   })
-  // Queued messages may never reach the outlet, so each mailbox run has to look for room.
+  // Queued messages may never reach the outlet, so each mailbox run has to check for room.
   if (waiting.outlet !== null) cell.useQueues()
 }
 

@@ -26,6 +26,7 @@ export function enqueueSlowly(cell: Cell, envelope: Envelope, payload: unknown):
   return pushInto(cell, mailbox, cell.waiting!, envelope, payload)
 }
 
+/** A function of its own, so that the path of a burst stays small enough to be inlined (`npm run bench -- tell`). */
 function enqueueInSteps(cell: Cell, envelope: Envelope, payload: unknown): boolean {
   if (cell.dispatcher.hasLanes) onQueued(cell, envelope)
   const isTell = isTold(untraced(envelope))

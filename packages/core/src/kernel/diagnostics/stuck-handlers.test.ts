@@ -2,7 +2,7 @@ import test from 'ava'
 import { manualRuntime } from '../../host/manual.ts'
 import { StuckHandlers } from './stuck-handlers.ts'
 
-test('handlers that have ended are dropped before the next look, and a stuck one among them is reported once', async (t) => {
+test('handlers that have ended are dropped before the next check, and a stuck one among them is reported once', async (t) => {
   const time = manualRuntime(1)
   const reported = []
   const stuck = new StuckHandlers(1_000, time, ({ path }) => reported.push(path))

@@ -77,19 +77,19 @@ test('an actor with slow handlers has a turn of 2 ms and one handler at most', (
   t.true(turns.length > 20, host.turns().join(', '))
 })
 
-test('the dispatcher looks at the clock every 1 to 64 messages, and after each one if handlers are slow', (t) => {
+test('the dispatcher checks the clock every 1 to 64 messages, and after each one if handlers are slow', (t) => {
   for (const [costMs, most] of [
     [0, 64],
     [0.3, 1],
   ] as const) {
     const { host, work } = hosted()
     const busy = work('busy', costMs)
-    host.looks.length = 0
+    host.clockChecks.length = 0
     busy.add(3_000)
 
     host.untilIdle()
 
-    const gaps = host.looks.map((handled, i) => handled - (host.looks[i - 1] ?? 0))
+    const gaps = host.clockChecks.map((handled, i) => handled - (host.clockChecks[i - 1] ?? 0))
     t.is(Math.max(...gaps), most, `handlers of ${costMs} ms`)
   }
 })
@@ -224,7 +224,7 @@ test('an actor that floods itself delays a 5 ms timer by at most one slice of 5 
       flood.add(1)
       host.untilIdle()
 
-      // A few handlers may run if they are shorter than the time between two looks.
+      // A few handlers may run if they are shorter than the time between two clock checks.
       return lateMs >= 0 && lateMs <= 5 + Math.max(2 * costMs, 0.2) + 1e-9
     }),
   )
@@ -315,8 +315,8 @@ class Host implements Scheduler {
   readonly promises: (() => void)[] = []
   readonly #macrotasks: (() => void)[] = []
   readonly #timers = new Set<{ readonly dueMs: number; readonly task: () => void }>()
-  /** How many messages had been handled at each look at the clock. */
-  readonly looks: number[] = []
+  /** How many messages had been handled at each clock check. */
+  readonly clockChecks: number[] = []
   /** Cell names in the order their messages were handled. */
   readonly handled: string[] = []
 
@@ -394,7 +394,7 @@ function hosted(): { host: Host; system: LocalSystem; work: (name: string, costM
   const host = new Host()
   const random = new SeededRandom(1)
   const now = (): number => {
-    host.looks.push(host.handled.length)
+    host.clockChecks.push(host.handled.length)
     return host.nowMs
   }
   const clock = { now, wall: () => 0 }

@@ -59,7 +59,7 @@ export function onTurn(cell: Cell, origin: Origin, payload: unknown, handle: Han
   else handleObserved(cell, origin, payload, handle, onEnd)
 }
 
-/** A function of its own, because V8 allocates the variables of a closure at each call, also if it does not create the closure. */
+/** A function of its own, so that `onTurn` allocates nothing for these closures: see "Closures" in CONTRIBUTING.md. */
 function handleObserved(
   cell: Cell,
   origin: Origin,

@@ -33,7 +33,7 @@ import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 /** How a router chooses. */
 export interface RouterOptions {
   /**
-   * Chooses the routee for each message. The router hears the end of each ask, to count it. Errors reach the
+   * Chooses the routee for each message. The router counts each ask until it ends. Errors reach the
    * caller unchanged. It only forwards asks for a strategy that needs no feedback, such as `RoundRobin`.
    *
    * Tells and messages that bypass the router never count as in flight.

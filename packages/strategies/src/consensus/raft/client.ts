@@ -79,7 +79,7 @@ interface Request {
 const ATTEMPT_MS = 1_000
 /** How often the attempts are checked. */
 const CHECK_MS = 250
-/** A request with less time may not live to see a check. */
+/** A request with less time left may time out before the next check, so its timeout is explained immediately. */
 const EXPLAIN_MS = 4 * CHECK_MS
 const NONE: readonly Attempt[] = []
 const PAUSE_MS = 50
@@ -249,7 +249,7 @@ export class Client {
     request.isForNearest = isForNearest
     request.unexplained = ask
     this.#start(request, nowMs)
-    // Otherwise the next check does so, which few requests last until. The explanation for a caller on another node costs a timer.
+    // An explanation costs a timer for a caller on another node. So it usually waits for the next check, and most requests end before that.
     if (request.attempt === null || leftMs < EXPLAIN_MS) this.#explain(request)
     return reply
   }

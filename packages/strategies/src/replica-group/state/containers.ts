@@ -45,7 +45,7 @@ export class Containers {
   readonly #shadows = new Map<object, Shadow>()
   /** The number of unused slots. Few arrays have any. */
   readonly #fronts = new WeakMap<unknown[], number>()
-  /** Whether any array has ever had some. */
+  /** Whether any array has ever had unused slots. */
   #hasFronts = false
 
   /** Call it for the latest layer first. */
@@ -59,7 +59,7 @@ export class Containers {
     return Array.isArray(object) ? this.#frontOf(object) === 0 : this.#shadowOf(object) === undefined
   }
 
-  /** Whether that holds for all objects. */
+  /** Whether `isAsSeen` is known to hold for all objects. It stays false once any array has had unused slots. */
   get areAllAsSeen(): boolean {
     return this.#shadows.size === 0 && !this.#hasFronts
   }
