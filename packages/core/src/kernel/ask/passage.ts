@@ -32,6 +32,12 @@ function listenTo(answer: Promise<unknown>, listener: AskListener): void {
   )
 }
 
+/** Further listeners are called in a loop. A request may pass a router thousands of times, and its answer would overflow the stack. */
+const MAX_NESTING = 32
+/** The number of listeners that are running within each other. */
+let nesting = 0
+const flattened: (readonly [passage: Passage, value: unknown])[] = []
+
 /**
  * The options of one `askWith` that stands for another request. A ref that does not take the passage, such as that of an entity, sees
  * plain options, and returns a promise.
@@ -46,6 +52,7 @@ export class Passage implements AskOptions {
   #to: object | null = null
   #listener: AskListener | null = null
   #isTaken = false
+  #acceptsUndecoded = false
 
   constructor(dispatcher: Dispatcher, timeoutMs: number, original: Origin | null, caller: Caller | null) {
     this.timeoutMs = timeoutMs
@@ -67,10 +74,12 @@ export class Passage implements AskOptions {
   begin(to: object, listener: AskListener): void {
     this.#to = to
     this.#listener = listener
+    // Reading it later would pass through all earlier passages of the request.
+    this.#acceptsUndecoded = listener.acceptsUndecoded
   }
 
   get acceptsUndecoded(): boolean {
-    return this.#listener!.acceptsUndecoded
+    return this.#acceptsUndecoded
   }
 
   get isTaken(): boolean {
@@ -88,15 +97,28 @@ export class Passage implements AskOptions {
     return true
   }
 
-  /** The answer may come from a handler. The listener runs outside of that turn, so that its asks do not count as the handler's. */
+  /** A listener may answer the next passage. The last one has the value before the first call returns, as `acceptsUndecoded` requires. */
   answered(value: unknown): void {
+    if (nesting < MAX_NESTING) return void this.callListener(value)
+    if (flattened.push([this, value]) > 1) return
+    try {
+      for (const [passage, answer] of flattened) passage.callListener(answer)
+    } finally {
+      flattened.length = 0
+    }
+  }
+
+  /** The answer may come from a handler. The listener runs outside of that turn, so that its asks do not count as the handler's. */
+  private callListener(value: unknown): void {
     const dispatcher = this.#dispatcher
     const { running, envelope } = dispatcher
     dispatcher.running = null
     dispatcher.envelope = undefined
+    nesting++
     try {
       this.#listener!.answered(value)
     } finally {
+      nesting--
       dispatcher.running = running
       dispatcher.envelope = envelope
     }

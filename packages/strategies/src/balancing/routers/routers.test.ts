@@ -50,6 +50,17 @@ const routers: Record<string, (stage: RouterStage) => Ref<Work>> = {
   },
 }
 
+test('a request that a routee has forwarded to its pool thousands of times gets its answer', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'test', runtime })
+  t.teardown(() => within(runtime, system.stop()))
+  const Steps = protocol<{ step: (left: number) => string }>('steps')
+  const routee = actor(Steps, (ctx) => ({ step: (left) => (left > 0 ? ctx.forward(steps, 'step', left - 1) : 'done') }))
+  const steps: Ref<{ step: (left: number) => string }> = system.spawn(pool(routee, { size: 2, strategy }))
+
+  t.is(await within(runtime, steps.ask('step', 5_000)), 'done')
+})
+
 for (const [name, start] of Object.entries(routers)) {
   // One after the other, or the promises of other tests would count.
   test.serial(`a routed tell makes no promise: ${name}`, async (t) => {
