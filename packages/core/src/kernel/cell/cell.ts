@@ -6,6 +6,7 @@ import type { DeadLetterReason } from '../actor/dead-letter.ts'
 import type { AnySpawnOptions } from '../actor/spawn-options.ts'
 import { Undecoded } from '../actor/undecoded.ts'
 import type { Watcher } from '../actor/watcher.ts'
+import { isTold } from '../ask/caller.ts'
 import { answerWith } from '../ask/late-answers.ts'
 import { Asker, endAsksOf, type NestedAsk, NO_TURN } from '../ask/nested-ask.ts'
 import type { PendingOffer } from '../ask/offer.ts'
@@ -182,8 +183,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
     const { dispatcher } = this
     const name = origin.message
-    // The actor may have another handler than at the arrival of the message.
-    if (payload instanceof Undecoded && !ignoresPayload(this, name)) payload = payload.decode()
+    if (payload instanceof Undecoded) {
+      // The actor may have another handler than at the arrival of the message.
+      if (!ignoresPayload(this, name)) payload = payload.decode()
+      // Such a tell has an origin only to get here, so that other tells need no check.
+      if (isTold(origin) && origin.caller === null) return void this.handleTell(name, payload)
+    }
     dispatcher.envelope = origin
     dispatcher.payload = payload
     this.origin = origin

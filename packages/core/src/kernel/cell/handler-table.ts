@@ -67,8 +67,8 @@ export function callHandler(cell: Cell, name: string, payload: unknown): unknown
 
 /** Whether the handler of a message cannot read its payload, like `() => ctx.forward(target)`. False until the handler is cached. */
 export function ignoresPayload({ handlers, firstName, firstHandler, waiting }: Cell, name: string): boolean {
-  const carrier = handlers as { [CARRIES]?(name: string): boolean }
-  if (carrier[CARRIES] !== undefined) return carrier[CARRIES](name)
+  // A proxy of the program may return a handler for any key that is read.
+  if (CARRIES in handlers) return (handlers[CARRIES] as (name: string) => boolean)(name)
   if (name === firstName) return takesNoArguments(firstHandler)
   const at = waiting === null ? -1 : waiting.otherHandlers.indexOf(name)
   return at >= 0 && takesNoArguments(waiting!.otherHandlers[at + 1] as Handler)

@@ -1,5 +1,7 @@
 // [own thread] it replaces methods of the codec
 // A payload or an answer that only passes through a node stays in its bytes, and no program can tell.
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { actor, bounded, protocol } from '@troupe/core'
 import test from 'ava'
 import { Cbor } from '../../codec/cbor.ts'
@@ -125,6 +127,33 @@ test('a waiting message is decoded for the handler that the actor has by then', 
 
     t.is(await world.during(answer), 7)
   }
+})
+
+test('a reply that is deferred for a tell, and never given, is not kept', async (t) => {
+  const replies = []
+  const { world, ref } = await stage(t, (ctx) => ({
+    echo: () => ctx.remainingMs === null && replies.push(new WeakRef(ctx.reply())),
+  }))
+  ref.tell('echo', order())
+  await world.until('the tell', () => replies.length === 1)
+
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  for (let i = 0; i < 5 && replies[0].deref() !== undefined; i++) {
+    await world.time.settle()
+    collect()
+  }
+  t.true(replies[0].deref() === undefined)
+})
+
+test('handlers behind a proxy are called only for their messages', async (t) => {
+  const called = []
+  const handlerOf = (name) => (payload) => called.push(name) && payload.id
+  const handlers = new Proxy({}, { get: (_, name) => (name === 'then' ? undefined : handlerOf(name)) })
+  const { ask } = await stage(t, () => handlers)
+
+  t.is(await ask(order()), 7)
+  t.deepEqual(called, ['echo', 'echo'])
 })
 
 test('a local actor, a dead letter and onUndelivered get the value of a forwarded payload', async (t) => {
