@@ -213,3 +213,15 @@ test.serial('a node decodes the payloads of a client, which it has to check', as
   // The page has a decoder of its own, and the answer passes.
   t.is(counted.orders, 2)
 })
+
+test('a deferred reply to an undecoded tell is not kept', async (t) => {
+  let calls = 0
+  const { world, gateway, ref } = await stage(t, (ctx) => ({
+    echo: () => (++calls === 1 ? null : ctx.reply()),
+  }))
+
+  ref.tell('echo', order())
+  await world.until('the tell', () => calls === 2)
+
+  t.false(gateway.target.incarnation.own.outlastsTurn)
+})
