@@ -11,7 +11,7 @@ import {
   type LogSink,
   loggerFor,
 } from '../kernel/actor/logger.ts'
-import { decoded } from '../kernel/actor/undecoded.ts'
+import { decodedWithin } from '../kernel/actor/undecoded.ts'
 import { describeUnawaited } from '../kernel/ask/answer.ts'
 import type { Origin } from '../kernel/ask/origin.ts'
 import type { CellEvent } from '../kernel/cell/cell-host.ts'
@@ -66,7 +66,9 @@ export class Reports {
     if (origin !== null && !origin.undelivered(reason, cause)) return
     this.counters.deadLetter(reason)
     if (reason === 'unhandled' && !awaited) this.#logUnhandled(target, name)
-    this.events.emit({ type: 'dead-letter', reason, target, message: name, payload: decoded(payload) })
+    // A message of the library may wrap the payload of a request that it passes on.
+    const value = decodedWithin(payload, name.startsWith('$') ? 2 : 0)
+    this.events.emit({ type: 'dead-letter', reason, target, message: name, payload: value })
   }
 
   /** The library's own messages begin with `$`. Their senders repeat them, or expect their loss with a node. */

@@ -209,6 +209,9 @@ for (const reads of ['primary', 'any'])
     }
   })
 
+/** The default of real nodes. A simulated one checks each message, and so decodes all payloads and copies all answers. */
+const UNCHECKED = { messages: 'by-reference' }
+
 test('an answer that passes a group and a node in its bytes reaches its caller whole, and a local caller gets a copy', async (t) => {
   const Notes = protocol('notes')
   const notes = replicated(Notes, (ctx) => {
@@ -223,7 +226,7 @@ test('an answer that passes a group and a node in its bytes reaches its caller w
     systems[name] = system
     return group
   }
-  const { world, refs } = await new GroupSite('abcd', join).start()
+  const { world, refs } = await new GroupSite('abcd', join, 1, UNCHECKED).start()
   await world.during(refs.d.ask('tag', 'b'))
   await world.advance(1_000)
 
@@ -253,7 +256,7 @@ test('a write that passes a node and a group in its bytes is applied whole, on w
     systems[name] = system
     return group
   }
-  const { world, refs } = await new GroupSite('abcd', join).start()
+  const { world, refs } = await new GroupSite('abcd', join, 1, UNCHECKED).start()
   const sent = []
   const noteOf = (length) => sent[sent.push({ text: 'x'.repeat(length), at: new Date(sent.length) }) - 1]
 
@@ -277,7 +280,12 @@ test('a query whose answer has no encoding fails on each node, and the group con
       read: query(() => state.link),
     }
   })
-  const site = await new GroupSite('abc', ({ system, disk }) => replicaGroup(system, ring, { disk })).start()
+  const site = await new GroupSite(
+    'abc',
+    ({ system, disk }) => replicaGroup(system, ring, { disk }),
+    1,
+    UNCHECKED,
+  ).start()
   await site.ask('a', 'close')
 
   for (const name of 'abc') {
@@ -285,4 +293,33 @@ test('a query whose answer has no encoding fails on each node, and the group con
     t.deepEqual([outcome, cause.causeCode], ['failed', 'NOT_SERIALIZABLE'])
     await site.ask(name, 'close')
   }
+})
+
+test('the dead letter of a write that has passed in its bytes holds its value', async (t) => {
+  const Notes = protocol('notes')
+  const notes = replicated(Notes, (ctx) => {
+    const state = ctx.state({ notes: [] })
+    return { add: (note) => state.notes.push(note) }
+  })
+  const systems = {}
+  const join = ({ system, disk, name }) => {
+    const group = replicaGroup(system, notes, { disk, holdsCopies: name !== 'd' })
+    if (name === 'd') system.register(Notes, system.spawn(actor(Notes, (ctx) => ({ add: () => ctx.forward(group) }))))
+    systems[name] = system
+    return group
+  }
+  const site = await new GroupSite('abcd', join, 1, UNCHECKED).start()
+  const [primary, other] = await site.roles()
+  const target = await site.world.during(systems[other].find(Notes))
+  const operations = []
+  systems.d.events.subscribe(({ message, payload }) => message === '$write' && operations.push(payload.operation))
+  const note = { text: 'x'.repeat(100_000) }
+  await site.world.during(target.ask('add', note))
+
+  site.isolate(primary)
+  for (let i = 0; i < 40; i++) target.ask('add', note, { timeoutMs: 60_000 }).catch(() => {})
+  await site.world.advance(30_000)
+
+  t.true(operations.length > 0)
+  t.true(operations.every(([name, { text }]) => name === 'add' && text === note.text))
 })

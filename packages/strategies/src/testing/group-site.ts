@@ -1,4 +1,4 @@
-import type { AnyRef, Ref } from '@troupe/core'
+import type { AnyRef, CreateSystemOptions, Ref } from '@troupe/core'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import type { ReplicaGroupStatus } from '../replication/index.ts'
 
@@ -13,7 +13,12 @@ export class GroupSite {
   readonly #names: readonly string[]
 
   /** @param names one letter for each node @param join called once the node has its system */
-  constructor(names: string, join: (node: SimulatedNode) => AnyRef, seed = 1) {
+  constructor(
+    names: string,
+    join: (node: SimulatedNode) => AnyRef,
+    seed = 1,
+    options: Partial<CreateSystemOptions> = {},
+  ) {
     this.world = new World({ seed })
     this.#names = [...names]
     const log = (level: string, _path: string, line: string): void => {
@@ -21,7 +26,7 @@ export class GroupSite {
     }
     for (const name of names)
       this.world.add(name, async (node) => {
-        await node.createSystem({ seeds: node.others, log })
+        await node.createSystem({ seeds: node.others, log, ...options })
         this.refs[name] = join(node) as Loose
       })
   }

@@ -16,6 +16,20 @@ export function decoded(value: unknown): unknown {
   return value instanceof Undecoded ? value.decode() : value
 }
 
+/** Decodes also within so many levels of arrays and plain objects. It copies only those that hold such a value. */
+export function decodedWithin(value: unknown, levels: number): unknown {
+  if (levels === 0 || typeof value !== 'object' || value === null) return decoded(value)
+  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return decoded(value)
+  let copy: object | null = null
+  for (const [key, item] of Object.entries(value)) {
+    const plain = decodedWithin(item, levels - 1)
+    if (Object.is(plain, item)) continue
+    copy ??= Array.isArray(value) ? [...value] : { ...value }
+    Reflect.set(copy, key, plain)
+  }
+  return copy ?? value
+}
+
 /** Opens an answer that has a header beside the value to pass on. That value may still be `Undecoded`. */
 export function pairOf(answer: unknown): unknown {
   return answer instanceof Undecoded ? (answer.split() ?? answer.decode()) : answer
