@@ -45,7 +45,7 @@ export async function startService(node: SimulatedNode, site: Site, startMore?: 
   }
   const cluster = node.mistake === 'wrong-options' ? 'another' : 'default'
   const system = await node.createSystem(
-    { cluster, seeds: node.others, disconnectGraceMs: 600_000, log },
+    { cluster, seeds: node.others, disconnectGraceMs: 600_000, log, messages: site.terms.messages },
     { ...DIALECT, messageBytes: MESSAGE_BYTES },
   )
   void site.list.join(node)

@@ -75,6 +75,8 @@ export interface Terms {
   readonly groupUpdate: 'none' | 'one-way' | 'reversible'
   /** The nodes whose queries backups may answer. */
   readonly backupReaders: readonly string[]
+  /** Only by reference do payloads and answers pass a node undecoded, as in production. */
+  readonly messages: 'encoded' | 'by-reference'
 }
 
 export function drawTerms(random: Random): Terms {
@@ -102,6 +104,7 @@ export function drawTerms(random: Random): Terms {
     groupCode: pick(random, ['machine', 'actor', 'actor']),
     groupUpdate: pick(random, ['none', 'one-way', 'reversible']),
     backupReaders: pick(random, [[], ['n2', 'n4'], NODES]),
+    messages: pick(random, ['encoded', 'by-reference']),
   }
 }
 
