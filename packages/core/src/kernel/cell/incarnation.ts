@@ -11,7 +11,7 @@ import { checkActor, checkSpawnOptions, segmentOf } from '../actor/spawn-options
 import { type KeyedTimer, TimerKey } from '../actor/timer.ts'
 import { abortable, sleep } from '../ask/abort-signals.ts'
 import { interruptionOf, refuse } from '../ask/ask-failure.ts'
-import { type Caller, callerOf, isTold } from '../ask/caller.ts'
+import { type Caller, callerOf } from '../ask/caller.ts'
 import { type LateAnswers, lateReply } from '../ask/late-answers.ts'
 import { type Envelope, type Origin, OwnMessage, originOf, PipeResult } from '../ask/origin.ts'
 import { asDeclined } from '../ask/replied.ts'
@@ -293,7 +293,7 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   protected owe(origin: Origin | null): OwedReply {
-    const isTell = origin === null || isTold(origin) || (origin.caller != null && origin.remainingMs() === null)
+    const isTell = origin === null || (origin.caller != null && origin.remainingMs() === null)
     return isTell ? new OwedReply(this.#cell, null, null) : this.own.owe(origin)
   }
 
