@@ -109,7 +109,7 @@ function checkStackTrace({ protocol }) {
   assert.throws(
     () => protocol(''),
     ({ stack }) => {
-      const frame = /at protocol \((file:.*\/core-actor[^/]*):(\d+):\d+\)/
+      const frame = /at protocol \((file:.*\/core-kernel-actor[^/]*):(\d+):\d+\)/
       assert.match(stack, frame)
       const [, url, line] = frame.exec(stack)
       assert.match(
