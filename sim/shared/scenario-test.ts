@@ -14,8 +14,7 @@ export function seedsOf(name: string): number {
   // A run takes a tenth of a second, and tries only a few of the combinations.
   if (name === 'actor-programs') return isSlow ? (isGate ? 60 : 500) : 3
   // A run of `files` simulates several minutes.
-  if (!isSlow || name === 'files') return 1
-  if (isGate) return 2
+  if (!isSlow || isGate || name === 'files') return 1
   return WITH_STORE.test(name) ? 20 : 3
 }
 

@@ -1,4 +1,4 @@
-// [slow] Overload and fairness with default options, on virtual cores.
+// [slow] [release] Overload and fairness with default options, on virtual cores.
 import { actor, oneForOne, protocol } from '@troupe/core'
 import { neverRefused } from '@troupe/core/internal/kernel'
 import { internalsOf } from '@troupe/core/internal/operations'

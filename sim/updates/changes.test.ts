@@ -1,4 +1,4 @@
-// [slow] Each row of "Change your program" in docs/operate/update.md: three nodes with disks go to version 2, and back.
+// [slow] [release] Each row of "Change your program" in docs/operate/update.md: three nodes with disks go to version 2, and back.
 import { readFileSync } from 'node:fs'
 import { actor, protocol } from '@troupe/core'
 import { entities, entity, job, query, store } from '@troupe/data'
