@@ -15,7 +15,7 @@ const RECORD = {
   },
   awaitingBackups: {
     write64: { messages: 7.3, asks: 6, 'allocated bytes': 61_300, 'socket writes': 0.25 },
-    read64: { messages: 7.1, asks: 6, 'allocated bytes': 39_500, 'socket writes': 0.61 },
+    read64: { messages: 7.1, asks: 6, 'allocated bytes': 39_500, 'socket writes': 0.36 },
     write1: { messages: 19, asks: 6, 'allocated bytes': 159_700, 'socket writes': 8 },
     read1: { messages: 7.1, asks: 6, 'allocated bytes': 55_700, 'socket writes': 4.04 },
   },

@@ -8,6 +8,8 @@ import { type Counts, calls, counts, socketWrites } from './counts.ts'
 import { type Setup, startOf } from './troupe.ts'
 
 const REQUESTS = 128
+/** The least count of these is printed, because work that is done only once may fall into any round. */
+const ROUNDS = 3
 const LOADS = { write64: ['write', 64], read64: ['read', 64], write1: ['write', 1], read1: ['read', 1] } as const
 
 let nowMs = 0
@@ -34,10 +36,14 @@ await run('read', 64, REQUESTS)
 
 const figures: Record<string, Record<string, number>> = {}
 for (const [row, [request, inFlight]] of Object.entries(LOADS)) {
-  const before: Record<string, number> = exactCounts()
-  await run(request, inFlight, REQUESTS)
-  const grown = Object.entries(exactCounts()).map(([name, total]) => [name, (total - before[name]!) / REQUESTS])
-  figures[row] = Object.fromEntries(grown)
+  const least: Record<string, number> = {}
+  for (let round = 0; round < ROUNDS; round++) {
+    const before: Record<string, number> = exactCounts()
+    await run(request, inFlight, REQUESTS)
+    for (const [name, total] of Object.entries(exactCounts()))
+      least[name] = Math.min(least[name] ?? Number.POSITIVE_INFINITY, (total - before[name]!) / REQUESTS)
+  }
+  figures[row] = least
 }
 for (const [row, [request, inFlight]] of Object.entries(LOADS)) {
   await calls()
