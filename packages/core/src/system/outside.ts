@@ -8,7 +8,7 @@ import type { Surroundings } from './receptionist.ts'
 
 /** All that a system knows of other nodes and of clients. The layer `network` implements it. */
 export interface Outside extends Surroundings {
-  /** Where this node listens; an empty string if it does not. */
+  /** The address of this node; an empty string if it does not listen. */
   readonly address: string
   readonly peers: readonly Peer[]
   readonly members: readonly Member[]

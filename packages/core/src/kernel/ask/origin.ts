@@ -59,7 +59,7 @@ export interface Origin {
  */
 export type AbandonReason = DeadLetterReason | 'timeout'
 
-/** What is queued beside a payload: the name of a plain tell, or else an origin, which has the name. A `Mailbox` calls it `head`. */
+/** The part of a message beside its payload: the name of a plain tell, or else an origin with that name. A `Mailbox` calls it `head`. */
 export type Envelope = string | Origin
 
 export function nameOf(envelope: Envelope): string {

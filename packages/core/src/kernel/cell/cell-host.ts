@@ -20,7 +20,7 @@ export interface CellHost {
   readonly uid: string
   /** Its uid before it has rejoined its cluster. */
   readonly firstUid: string
-  /** Where this node listens; an empty string when it does not. */
+  /** The address of this node; an empty string if it does not listen. */
   readonly address: string
   /** Empty without `membership`. */
   readonly members: readonly unknown[]
